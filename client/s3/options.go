@@ -74,7 +74,8 @@ type options struct {
 	words                         []string // the positional arguments; empty to run the server
 }
 
-// parse returns flag.ErrHelp if it has answered --help or --version.
+// parse reads the options from the command line and the environment. It returns flag.ErrHelp if it has printed the help
+// or the version.
 func parse(arguments []string) (*options, error) {
 	o := &options{Options: server.Options{Listen: "127.0.0.1:7070", Region: "us-east-1"}}
 	flags := flag.NewFlagSet("", flag.ContinueOnError)
@@ -192,7 +193,8 @@ func (o *options) check() (err error) {
 	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 {
 		return misuse("--listen %q must be HOST:PORT, such as 127.0.0.1:7070", o.Listen)
 	}
-	for _, name := range []*string{&o.TLSCert, &o.TLSKey, &o.pidFile, &o.logFile} { // the working directory will change
+	// Made absolute, since the working directory will change.
+	for _, name := range []*string{&o.TLSCert, &o.TLSKey, &o.pidFile, &o.logFile} {
 		if *name != "" && err == nil {
 			*name, err = filepath.Abs(*name)
 		}

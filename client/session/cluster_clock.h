@@ -26,7 +26,8 @@ class ClusterClock {
   int64_t At(BootTime here);
 
  private:
-  // Samples expire after one or two such windows, since two clocks drift apart by some 10 us a second.
+  // A sample of the metaserver's clock is dropped after one or two windows of this length, since two machines' clocks
+  // drift apart by some 10 us a second.
   static constexpr BootTime kWindow = std::chrono::seconds(15);
   int64_t Offset() const { return this_window_ > last_window_ ? this_window_ : last_window_; }
 

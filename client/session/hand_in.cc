@@ -30,9 +30,9 @@ Task<Status> HandIn(std::shared_ptr<Connection> connection, const pb::OpenSessio
     if (!reply) co_return Fail(std::move(reply).error());
     if (reply->txn && request.done_size() > 0) executed.push_back({request.done(0).txn(), above, reply->txn});
   }
-  // A reply's txn says that the changes were already executed again under that new number, which is what must now
-  // become durable. Renumber them only now, because if the connection had broken, the metaserver would have needed the
-  // old numbers to tell what is missing. Go backwards, since renumbering only raises numbers.
+  // If a reply had a transaction number, the metaserver has executed that message's changes again under it, so keep
+  // them until that transaction is durable. Renumber them only after the last reply: had the connection broken, the
+  // next attempt would have needed the old numbers. Go backwards, since renumbering only raises numbers.
   for (const Executed& part : executed | std::views::reverse)
     unsynced->Renumber(part.first - 1, part.last + 1, part.txn);
   LogWarning("the metaserver lost the latest changes, as after a power failure: repeated {} of them", count);

@@ -8,9 +8,9 @@
 
 namespace shoal::client {
 
-// Resends, in order, the changes that the metaserver lost: those between the transactions hand_in_above and
-// hand_in_below of `opened`. Nothing else may be sent on the connection until this finishes. After an error from the
-// connection or the metaserver, `unsynced` still holds all the changes for the next attempt.
+// Resends, in order, the changes in `unsynced` that the metaserver lost in a power cut: those with transaction numbers
+// between hand_in_above and hand_in_below of `opened`. Nothing else may be sent on the connection until this finishes.
+// After an error, `unsynced` still holds all the changes for the next attempt.
 Task<Status> HandIn(std::shared_ptr<Connection> connection, const pb::OpenSessionResponse* opened, Unsynced* unsynced);
 
 }  // namespace shoal::client

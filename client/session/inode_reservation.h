@@ -12,11 +12,12 @@ namespace shoal::client {
 // runs out. Owner: Session.
 class InodeReservation {
  public:
-  // Sets wanted() if few numbers are left and there is no spare range. Returns true only from the call that sets it.
-  // Hear clears it.
+  // Sets wanted(), which makes the next KEEP_ALIVE ask for more inode numbers, if few are left and there is no spare
+  // range. Returns true only if this call set it. Hear clears it.
   bool WantMoreIfLow() { return end_ - next_ < kFew && !spare_first_ && !std::exchange(wanted_, true); }
   bool wanted() const { return wanted_; }
-  // Stores the range that a reply has reserved, or none if `first` is 0. Does nothing unless wanted() is true.
+  // Stores `count` inode numbers from `first`, which the metaserver has reserved, as the next range to use. `first` is
+  // 0 if it reserved none. Does nothing unless wanted() is true.
   void Hear(uint64_t first, uint64_t count) {
     if (!std::exchange(wanted_, false)) return;
     spare_first_ = first;

@@ -33,7 +33,7 @@ class KeepAliveSender {
   // Notes that changes which the metaserver lost are about to be replayed. A later KEEP_ALIVE reply reports whether the
   // replay failed.
   void BeginReplay(const pb::OpenSessionResponse& opened);
-  // Returns true from BeginReplay until the replay is durable and the listener has been told of any failure.
+  // Returns true while changes that the metaserver lost are being resent: from BeginReplay until they are durable.
   bool replaying() const { return replay_.has_value(); }
 
   void ConnectionClosed();

@@ -25,16 +25,17 @@ class LinkWatch {
 
   // Notes that a call to this server is slow or has failed, so that the server gets probed.
   void NoteLate(const std::string& address);
-  // Notes that this server may have delayed a write, as a later replica in the write's chain. TellLate reports it.
+  // Notes that this server may have delayed a write that another replica forwarded to it. TellLate passes that on to
+  // the metaserver.
   void NoteInvolved(const std::string& address) { untold_.insert(address); }
   // Appends to `late` the servers passed to NoteLate or NoteInvolved since the last call, so that the metaserver can
   // have them probed.
   void TellLate(Unreached::Addresses* late);
-  // Takes the metaserver's latest lists: the servers that it has excluded, and the addresses without a live server,
-  // which need no more probes.
+  // Stores `left_out`, the chunkservers that the metaserver has excluded from service. Stops probing the addresses in
+  // `not_serving`, where the metaserver knows of no live server.
   void Hear(const Unreached::Addresses& left_out, const Unreached::Addresses& not_serving);
-  // Evaluates the probes and starts new ones. Call it several times a second. Returns true if the caller should ask the
-  // metaserver for its list of excluded servers.
+  // Reads the results of the network probes, and starts probing the chunkservers that were slow to answer. Call it
+  // several times a second. Returns true if the caller should ask the metaserver for its list of excluded servers.
   bool Tick();
   Task<void> Stop();
 

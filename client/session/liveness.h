@@ -31,33 +31,34 @@ class Liveness {
   bool IsSilent(BootTime now) const {
     return now - heard_ > std::min(UsualTrust(timeout_), brief_trust_ ? kBriefTrust : Duration::max());
   }
-  // Returns whether the metaserver answered recently enough to rely on leases on names. It waits only kNamesTerm for a
-  // silent client to return such a lease.
+  // Returns whether the metaserver answered recently enough for the client to rely on its leases on directory entries.
+  // The metaserver waits only kNamesTerm for a silent client to return such a lease.
   bool IsRecent(BootTime now) const { return now - heard_ < kNamesTerm / 2; }
-  // Returns whether the round trip to the metaserver takes at least 2 ms, which is longer than programs usually work
-  // between two calls.
+  // Returns whether the round trip to the metaserver takes at least 2 ms, which is longer than a program usually
+  // computes between two file system calls.
   bool IsFar() const { return trip_.shortest() >= kFar; }
   // Returns whether the round trip takes under 400 us, which is less than reading a few small files from memory.
   bool IsNear() const { return trip_.shortest() < kNear; }
 
   // Returns the longest pause between two KEEP_ALIVE requests.
   Duration KeepAlivePause() const { return std::min(timeout_ / 3, brief_trust_ ? brief_pause_ : Duration::max()); }
-  // Lengthens the KEEP_ALIVE pause that is used with standbys. `jitter` comes from the metaserver, and grows with the
-  // number of clients.
+  // Lengthens the pause between KEEP_ALIVEs in a cluster with standby metaservers by half of `jitter`, up to a limit.
+  // `jitter` comes from the metaserver, and grows with the number of clients.
   void SetJitter(Duration jitter) { brief_pause_ = std::min(kBriefPause + jitter / 2, kBriefTrust / 2); }
   bool brief_trust() const { return brief_trust_; }
 
  private:
   static constexpr Duration kFar = 2ms;
   static constexpr std::chrono::microseconds kNear{400};
-  // The KEEP_ALIVE pause with standbys. It is short enough that caches stay valid through a typical failover.
+  // The pause between KEEP_ALIVEs if there are standby metaservers. It is short enough that the client's caches stay
+  // valid through a typical failover.
   static constexpr Duration kBriefPause = 500ms;
 
   BootTime heard_{};
   Duration timeout_ = kSessionTimeout;
   Duration brief_pause_ = kBriefPause;
-  // Whether caches are trusted for only kBriefTrust after a reply. Once the cluster has had standbys this stays set,
-  // since the metaserver relies on it.
+  // Whether caches are trusted for only kBriefTrust after the metaserver's last reply. Set once the cluster has had
+  // standby metaservers, and never cleared, since the metaserver relies on it.
   bool brief_trust_ = false;
   RoundTrip trip_;
 };

@@ -16,10 +16,11 @@ enum class CountsFrom {
 };
 
 // Waits for `pending`, the reply to a request that was just sent on `connection` with a long timeout of its own. Fails
-// with the call's error, or with kTimeout after `timeout` without progress. Must run on the connection's `loop`.
-// `on_late` is called repeatedly once the wait has lasted a second. `*busy_at`, if given, is when the server last
-// showed that it is working through a queue, and must outlive the call. It restarts the timeout too, but extends it to
-// at most four times its length.
+// with the call's error, or with kTimeout after `timeout` without progress, as `from` defines it. Must run on the
+// connection's `loop`. `on_late` is called repeatedly once the wait has lasted a second.
+//
+// `*busy_at`, if given, is when the server last showed that it is working through a queue. Each update of it restarts
+// the timeout, up to four times `timeout` without progress. It must outlive the call.
 Task<Result<Reply>> AwaitWithTimeout(EventLoop& loop, std::shared_ptr<Connection> connection, PendingReply pending,
                                      Duration timeout, CountsFrom from, std::function<void()> on_late,
                                      const SteadyTime* busy_at = nullptr);

@@ -11,7 +11,9 @@
 namespace shoal::client {
 namespace {
 
-constexpr size_t kMaxEarly = 128;  // limit on unanswered asynchronous requests, unless the metaserver is far away
+// Limit on unanswered asynchronous requests; further operations wait for their reply. It does not apply if the round
+// trip to the metaserver is long.
+constexpr size_t kMaxEarly = 128;
 
 // Returns whether this request discards file data. `method` must have the trait kMayDiscard.
 bool Discards(pb::Method method, const google::protobuf::MessageLite& request) {
@@ -27,7 +29,9 @@ bool Discards(pb::Method method, const google::protobuf::MessageLite& request) {
 // Returns whether a request may be resent in a new session, which can't detect duplicates. `unsure` says that it may
 // already have been executed in the old session.
 bool MayRepeat(pb::Method method, const google::protobuf::MessageLite& request, const pb::Caller& caller, bool unsure) {
-  if (caller.early()) return true;  // the metaserver checks it for staleness (Caller.late)
+  // An asynchronous request may be resent: it is flagged (Caller.late), so the metaserver refuses it if the file that
+  // it removes, replaces or sets attributes on has changed since.
+  if (caller.early()) return true;
   if (!HasTrait(method, kRepeatable)) return false;
   return !unsure || !HasTrait(method, kMayDiscard) || !Discards(method, request);
 }
@@ -107,7 +111,8 @@ Task<Result<Reply>> RequestSender::Send(pb::Method method, google::protobuf::Mes
   const uint64_t lock_losses = lock_losses_;
   const SteadyTime began = Now();
   if (kind == CallKind::kRead || kind == CallKind::kEarlyOpen || kind == CallKind::kUnqueued) {
-    // GET_EXTENTS bypasses the limit, because a lease recall may be waiting for the read that needs it.
+    // GET_EXTENTS, which fetches chunk locations, bypasses the limit on reads in flight, because a lease recall may be
+    // waiting for the file read that needs those locations.
     const bool queued = kind == CallKind::kRead && method != pb::GET_EXTENTS;
     if (queued && !reads_.TryAcquire()) co_await reads_.Acquire();
     Result<Reply> reply = co_await Attempts(method, request, caller, kind, nullptr, try_time, losses, lock_losses);
@@ -179,8 +184,8 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
         caller->set_sequence(slot->sequence);
       }
     }
-    // Always amend an asynchronous request: it may come from the mount's previous process, whose lease losses `losses`
-    // does not count.
+    // Correct what the request says about leases if they were lost since it was built. Always do so for an asynchronous
+    // request: it may come from the mount's previous process, whose lease losses `losses` does not count.
     if (early || losses != link_.losses()) listener_.AmendOutdated(method, request);
     if (early && options_.journal)
       early_.Record(before,

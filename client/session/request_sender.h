@@ -25,19 +25,22 @@ enum class CallKind { kRead, kMutate, kEarly, kEarlyOpen, kUnderLock, kUnqueued 
 
 // Sends requests to the metaserver. It waits for a free request slot, resends on new connections and, where that is
 // safe, in a new session, and keeps asynchronous requests in order. Changes that are acknowledged but not yet durable
-// are saved in Unsynced for a replay. Owner: Session; runs on its event loop. See Session for the errors.
+// are saved in Unsynced, to be resent if the metaserver loses power. Owner: Session; runs on its event loop. See
+// Session for the errors.
 class RequestSender {
  public:
   RequestSender(EventLoop& loop, const ClientOptions& options, MetaLink& link, SessionListener& listener,
                 Unsynced& unsynced, ReleaseSender& releases, KeepAliveSender& keep_alive);
 
   // Sends `request` and returns the reply, retrying as needed. `caller` points to the request's Caller field; if it has
-  // none, pass null and kRead. `try_time` is the timeout of one attempt. `losses` is the value of MetaLink::losses()
-  // when the request was built.
+  // none, pass null and kRead. `try_time` is the timeout of one attempt. `losses` is how often the client had lost its
+  // leases when the request was built (MetaLink::losses); after another loss, the request's claims about leases are
+  // corrected before it is sent.
   Task<Result<Reply>> Send(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller, CallKind kind,
                            Duration try_time, uint64_t losses);
 
-  // Returns whether an asynchronous (kEarly) request would be sent at once, and not too many are still unanswered.
+  // Returns whether a new asynchronous request, one reported as successful before its reply, could be sent without
+  // waiting, and not too many such requests are still unanswered.
   bool HasRoomForEarly() const;
   // Waits until all asynchronous requests that were started before this call are answered.
   Task<void> EarlyAnswered();

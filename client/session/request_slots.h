@@ -20,8 +20,8 @@ class RequestSlots {
     uint64_t epoch = 0;  // identifies the session; each Reset increments it
   };
 
-  // Starts a new session with `offered` free slots, at most kMax. Slots still in use belong to the old session, and
-  // Give ignores them.
+  // Starts a new session with `offered` free slots, at most kMax. Slots still in use belong to the old session, and are
+  // not reused when their requests end.
   void Reset(uint32_t offered) {
     ++epoch_;
     free_.clear();

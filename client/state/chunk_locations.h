@@ -19,8 +19,8 @@ struct ReplicaPlace {
   InstanceId instance;
   std::string address;  // empty if the server is not known to be alive
   bool live = false;
-  // For a client with a restricted key: the metaserver's proof of `address`, needed to name this replica as a copy's
-  // source.
+  // The metaserver's proof that `address` is a chunkserver's. A client with a restricted key must present it to have
+  // another chunkserver copy from this replica.
   std::string proof;
   uint32_t part = 0;
 };
@@ -61,7 +61,8 @@ class ChunkLocations {
 
   // Returns the location of chunk `index`, or null if it is not cached. A hole has a location with a null `chunk`.
   LocationPtr Find(uint64_t index) const;
-  // Returns whether the cache has a write grant at `index` for the chunk and version in `location`.
+  // Returns whether the cached entry for chunk `index` permits this client to write, and has the same chunk id and
+  // version as `location`.
   bool HasGrantOf(uint64_t index, const Location& location) const;
   // Returns whether the locations of all chunks of a file of this size are cached.
   bool Cover(uint64_t size) const;
@@ -71,8 +72,9 @@ class ChunkLocations {
   // Stores the metaserver's reply about one chunk, and returns the cached location, which may keep an earlier write
   // grant.
   LocationPtr Put(uint64_t index, std::shared_ptr<Location> told);
-  // Record as holes the chunks that a reply did not mention. SetHoles overwrites the entries in its range, except those
-  // with a write grant. FillHoles only adds the missing entries below `count`.
+  // These record as holes the chunks that the metaserver's reply did not mention. SetHoles overwrites the entries in
+  // its range, except those that this client has permission to write. FillHoles only adds the missing entries below
+  // `count`.
   void SetHoles(uint64_t first, uint64_t count);
   void FillHoles(uint64_t count);
   // Records that this client has written data to the chunk, which the metaserver may not know yet.
@@ -84,8 +86,8 @@ class ChunkLocations {
   void DropGrant(uint64_t index, const Location& location) { chunks_[index] = WithoutGrant(location); }
   void DropGrants();
   // These remove cached locations, which are fetched again when needed. Forget removes one chunk, or chunks `first` to
-  // `last` inclusive. ForgetUngranted removes all without a write grant, which others may have moved. Trim does that
-  // only if more than kMaxKnown are cached.
+  // `last` inclusive. ForgetUngranted removes the chunks that this client has no permission to write, since those may
+  // have moved. Trim does that only if more than kMaxKnown are cached.
   void Forget(uint64_t index) { chunks_.erase(index); }
   void Forget(uint64_t first, uint64_t last);
   void ForgetUngranted();

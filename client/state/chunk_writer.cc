@@ -52,9 +52,9 @@ void SyncProgress::Sync(uint64_t applied, ChunkVersion version) {
   if (version) ForgetIfSynced(version);
 }
 
-// Discards the checksums of unsynced writes once all writes are synced, if all were made at `version`. Those from an
-// older version are kept until they are verified: the recovery that raised the version synced them, unless all servers
-// had already lost them.
+// Discards the checksums of unsynced writes once all writes are synced, if all were made at chunk version `version`.
+// Checksums from an older version are kept until they are compared with the replicas, because a power cut may have lost
+// those writes on all servers before the version was raised.
 void SyncProgress::ForgetIfSynced(ChunkVersion version) {
   if (unstable_ && AllSynced() && unstable_->OnlyAt(version)) unstable_.reset();
 }

@@ -49,7 +49,8 @@ struct WriteOp {
   bool of_record = false;        // part of an atomic append (Writer::Append); implies `awaited`
   std::optional<Error> failure;  // why an `awaited` write was abandoned
   ChunkVersion failed_at;        // version of the last failed attempt, which some replicas may have applied
-  ChunkVersion corrupt_at;       // last version at which the write met corrupt data; below, at how many it did
+  // The last chunk version at which this write failed on corrupt data, and at how many versions it has failed so.
+  ChunkVersion corrupt_at;
   int corrupt_versions = 0;
   Duration waited{};      // the timeout of the last attempt if that expired; otherwise 0
   int timeouts = 0;       // attempts that timed out; each lengthens the next timeout
@@ -113,8 +114,8 @@ class SyncProgress {
   void ForgetUnstable() { unstable_.reset(); }
   // Forgets the checksums of unsynced writes in [begin, end) of the chunk, after that range was truncated or discarded.
   void ForgetUnstable(uint32_t begin, uint32_t end);
-  // Carry the checksums of unsynced writes across a close and reopen: TakeUnstable removes them, and Resume puts them
-  // back.
+  // TakeUnstable removes and returns the checksums of unsynced writes when the file is closed. Resume puts them back
+  // when it is reopened.
   void Resume(std::unique_ptr<UnstableWrites> unstable);
   std::unique_ptr<UnstableWrites> TakeUnstable() { return std::move(unstable_); }
 
@@ -140,14 +141,14 @@ struct ChunkWriter {
   SteadyTime oldest{};           // when the oldest byte in `gather` was buffered
   std::deque<WriteOpPtr> queue;  // oldest first; finished requests are removed from the front
   size_t in_flight = 0;
-  // Which connection to the server the requests use. It changes only while none is in flight, so that they stay in
-  // order.
+  // Selects which of the connections to the chunkserver this chunk's requests use. It changes only while no request is
+  // in flight, so that they stay in order.
   size_t lane = 0;
   bool running = false;  // whether the coroutine that sends the queue is running
   SendFailures failures;
   SyncProgress disks;
   // Set if writes of the mount's previous process to this chunk and version may still arrive, or may have reached only
-  // some replicas. See Locator::Fence.
+  // some replicas. Locator::Fence shuts such writes out.
   std::optional<std::pair<ChunkId, ChunkVersion>> unfenced;
 
   bool IsIdle() const { return gather.empty() && queue.empty(); }
@@ -182,7 +183,7 @@ class ChunkWriters {
 
   ChunkWriterPtr Find(uint64_t index) const;  // returns null if the chunk has no writer
   ChunkWriterPtr Get(uint64_t index);         // creates the writer if necessary
-  // Puts back a writer that has new data, in case DropFinished has removed it meanwhile.
+  // Puts a writer that has new data back into the map, in case DropFinished removed it while it was idle.
   void Keep(const ChunkWriterPtr& writer) { writers_.try_emplace(writer->index, writer); }
   Map::const_iterator begin() const { return writers_.begin(); }
   Map::const_iterator end() const { return writers_.end(); }

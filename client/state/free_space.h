@@ -10,8 +10,8 @@
 namespace shoal::client {
 
 // Tracks whether the cluster has enough free space for writes to be buffered, and acknowledged before they are sent.
-// The metaserver says so, and notifies the client as soon as that changes. Otherwise each write waits for the
-// chunkservers, and returns their result. Owner: Core; used on the engine's event loop.
+// The metaserver decides that, and notifies the client of each change. When space is short, each write waits for the
+// chunkservers and returns their result. Owner: Core; used on the engine's event loop.
 class FreeSpace {
  public:
   // Returns whether the metaserver has reported enough free space for clients to buffer their writes.
@@ -20,8 +20,8 @@ class FreeSpace {
     plenty_ = plenty;
     hears_changes_ = true;
   }
-  // Takes the free-space flag from the reply to an open. Older metaservers report it only there. Once Hear has been
-  // called, the flag is ignored, since it may be out of date.
+  // Stores whether there is enough free space to buffer writes, from the reply to an open. Older metaservers report it
+  // only there. Ignored once Hear has delivered a direct notification, since the reply may be older than that.
   void HearOnOpen(bool plenty) {
     if (!hears_changes_) plenty_ = plenty;
   }

@@ -11,10 +11,10 @@
 namespace shoal::client {
 
 // Counts the opens of one file. With a lease, the client opens a file without asking, and reports the open to the
-// metaserver afterwards. So an open is first unreported, then being reported, then known. Only read-only opens may stay
-// unreported, and short ones are never reported. Only a known open may be released at the metaserver, keeps an unlinked
-// file alive, and allows fetching chunk locations regardless of the file's mode. Owner: the file's InodeState; used on
-// the engine's event loop.
+// metaserver afterwards. Only read-only opens may stay unreported, and those that are closed soon are never reported.
+// An open must have reached the metaserver before it can be released there, keep an unlinked file alive, or allow
+// fetching chunk locations regardless of the file's mode. Owner: the file's InodeState; used on the engine's event
+// loop.
 class Opens {
  public:
   int count() const { return count_; }
@@ -52,7 +52,7 @@ class Opens {
   }
   bool HasReports() const { return !reports_.empty(); }
   bool HasUnorderedReports() const { return unordered_ > 0; }
-  // Returns whether a report with an id below `report` is still in flight.
+  // Returns whether a request that reports an open to the metaserver, with an id below `report`, is still unanswered.
   bool HasReportsBefore(uint64_t report) const { return !reports_.empty() && reports_.begin()->first < report; }
   uint64_t next_report() const { return next_report_; }
 

@@ -17,11 +17,11 @@ class ProcessActivity {
  public:
   ProcessActivity();
 
-  // Records that the process created a file, with the open(2) `flags`. A shell redirects output before it execs `rm`,
-  // so merely opening a file for output does not make the process count as a writer when it removes other files.
+  // Records that the process created a file, with the open(2) `flags`. A file opened only for output is not taken as a
+  // sign that the process's later removals are its own cleanup, since a shell redirects output before it execs `rm`.
   void Creates(const Cred& cred, int64_t now_ns, int flags, InodeId parent, std::string_view name);
-  // Records that the process created a directory, link or socket, which programs also use as locks. This does not make
-  // it count as a writer when it removes other files.
+  // Records that the process created a directory, link or socket, which programs also use as locks. Its removal of that
+  // name then counts as its own cleanup, but its removals of other names do not.
   void Names(const Cred& cred, int64_t now_ns, InodeId parent, std::string_view name);
   void Opens(const Cred& cred, int64_t now_ns, int flags);
   void Locks(const Cred& cred, int64_t now_ns);  // records that the process took an exclusive lock

@@ -10,10 +10,10 @@
 
 namespace shoal::client {
 
-// Nothing in a snapshot changes, so the client grants itself shared leases on its inodes, without telling the
-// metaserver. They expire after two seconds, because clients are not notified when a snapshot is deleted, and find out
-// only by a request. Expiry does not invalidate the kernel's caches, whose contents remain correct. Owner: Core; used
-// on the engine's event loop.
+// Grants this client shared leases on inodes inside snapshots, without telling the metaserver, since those inodes never
+// change. The leases expire after two seconds, because a client learns that a snapshot was deleted only by sending a
+// request. Expiry does not invalidate the kernel's caches, whose contents remain correct. Owner: Core; used on the
+// engine's event loop.
 class SnapshotLeases {
  public:
   explicit SnapshotLeases(LeaseBook& book) : book_(book) {}

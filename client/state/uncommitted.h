@@ -50,7 +50,8 @@ class Uncommitted {
   // Records a write at time `now_ns` that makes the file at least `end` bytes long.
   void Write(uint64_t end, int64_t now_ns);
   void Reach(uint64_t end) { end_ = std::max(end_, end); }
-  // Adds `uid` to the users that the next commit names as writers. Several users may write through one mount.
+  // Adds `uid` to the users whom the next commit reports to the metaserver as having written the file. Several users
+  // may write through one mount.
   void AddEditor(uint32_t uid) {
     if (std::ranges::find(editors_, uid) == editors_.end()) editors_.push_back(uid);
   }
@@ -58,7 +59,8 @@ class Uncommitted {
     return std::ranges::any_of(editors_, [uid](uint32_t editor) { return editor != uid; });
   }
   const std::vector<uint32_t>& editors() const { return editors_; }
-  // Replaces the pending mtime, if there is one, when the application sets the time explicitly after writing.
+  // Replaces the mtime of uncommitted writes, if there is one, when the application sets the time explicitly after
+  // writing.
   void SetMtime(int64_t mtime_ns);
   // Makes the next commit clear the set-id bits, because `writer` lacks CAP_FSETID. `gid` is the file's group: a write
   // by one of its members may keep the set-group-id bit.
@@ -114,8 +116,8 @@ class Uncommitted {
   // Finishes a commit, and forgets what it covered. `idle` says that no other write is pending. If one is, the pending
   // mtime is kept for that write's commit.
   void End(const Commit& commit, bool idle);
-  // After `commit` has failed, makes the next commit report its torn chunks again: those that may have stray bytes
-  // beyond the end of the file.
+  // Call this after `commit` has failed. Makes the next commit tell the metaserver again which of its chunks may have
+  // stray bytes beyond the end of the file.
   void TellTornAgain(const Commit& commit, SteadyTime now);
   // Returns whether a commit is in flight, or an atomic append, which ends with a commit.
   bool IsUnderWay() const { return under_way_; }

@@ -11,9 +11,9 @@
 namespace shoal::client {
 
 // Remembers a file's write-back errors. Data is written out after write(2) has returned, so there may be no caller to
-// take the error. Each handle that was open at the time reports it once. If none was open, the next writable handle
-// does. A handle keeps a "place": the error count up to which it has reported. Owner: the file's InodeState; used on
-// the engine's event loop.
+// take the error. Each file handle that was open at the time reports it once. If none was open, the next writable
+// handle does. Each handle stores the error count up to which it has reported (`place` below). Owner: the file's
+// InodeState; used on the engine's event loop.
 class WriteErrors {
  public:
   void Attach(FileRecord& record) {
@@ -40,8 +40,8 @@ class WriteErrors {
   void Mute(bool muted) { muted_ = muted; }
   // Returns the last error if no handle has reported it yet, or else null.
   const Error* unheard() const { return unheard_ ? &last_ : nullptr; }
-  // Returns the error count without the last error if that is unreported. A handle that starts at this count will
-  // report it.
+  // Returns the number of write-back errors, not counting the last one if no file handle has reported it yet. A new
+  // handle that starts from this count will therefore report that error.
   uint64_t unheard_place() const { return count_ - (unheard_ ? 1 : 0); }
   // Returns the last error if any was added since count() was `place`, or else OK.
   Status Since(uint64_t place) const {

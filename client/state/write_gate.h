@@ -21,8 +21,8 @@ class WriteGate {
   bool buffers() const { return phase_ == Phase::kOpen; }
   bool admits() const { return phase_ <= Phase::kDraining; }
   bool sends() const { return phase_ != Phase::kClosed; }
-  // Returns a counter that rises after each snapshot pause. A write grant requested under an earlier value must not be
-  // used, since its chunk may now belong to a snapshot.
+  // Returns a counter that rises each time writes resume after a snapshot. A permission to write a chunk that was
+  // requested under an earlier value must not be used, since the chunk may now belong to the snapshot.
   uint64_t grant_epoch() const { return grant_epoch_; }
 
   void Set(Phase phase) {

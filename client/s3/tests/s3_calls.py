@@ -69,7 +69,7 @@ class State:
     objects: dict[str, dict[str, Any]] = dataclasses.field(default_factory=dict)
     uploads: dict[str, str] = dataclasses.field(default_factory=dict)  # upload id -> key
     parts: dict[str, dict[int, str]] = dataclasses.field(default_factory=dict)  # upload id -> part number -> ETag
-    other_parts: set[str] = dataclasses.field(default_factory=set)  # ETags of objects that MinIO divides differently
+    other_parts: set[str] = dataclasses.field(default_factory=set)  # ETags of objects whose parts differ in MinIO
 
 
 class Calls:

@@ -83,7 +83,7 @@ class Comparison:
         elif upload:
             self.state.uploads.pop(upload, None)
             parts = call.arguments.get("MultipartUpload", {}).get("Parts")
-            if parts and parts[-1]["PartNumber"] != len(parts):  # AWS closes the gaps between the numbers
+            if parts and parts[-1]["PartNumber"] != len(parts):  # AWS renumbers parts to close gaps
                 self.state.other_parts.add(answer["ETag"])
 
     def through_mount(self, call: Call) -> None:

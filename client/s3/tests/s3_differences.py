@@ -11,7 +11,7 @@ WRITES = "put_object", "presigned_put_object", "copy_object", "create_multipart_
 
 
 class Case:
-    """A call, and what the bucket held before it."""
+    """An S3 call, with the bucket's contents before the call."""
 
     def __init__(self, call: Call, state: State) -> None:
         self.name, self.arguments, self.objects, self.uploads = call.name, call.arguments, state.objects, state.uploads

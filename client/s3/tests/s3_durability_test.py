@@ -19,7 +19,7 @@ from s3_site import LONG, MIB, PROGRAMS, SEED, Bucket, Gateway, Site, Upload, aw
 
 
 class Writer:
-    """Writes keys, and tracks each one's allowed values: old or new while a request is unanswered. None is absent."""
+    """Writes keys, and tracks their allowed values: old or new while a request is unanswered. None means no key."""
 
     def __init__(self, number: int) -> None:
         self.random, self.prefix, self.answers = random.Random(SEED + number), f"{number}/", 0
@@ -74,7 +74,7 @@ class LossySite(Site):
         super().__init__()
         self.cluster.stop(*self.cluster.servers)
         with open(self.cluster.folder / "etc/metaserver.conf", "a") as settings:
-            settings.write("session-timeout = 5s\n")  # the wait for the dead mount after a power cut
+            settings.write("session-timeout = 5s\n")  # so that a killed mount's session expires soon
         for server in self.cluster.servers:
             self.move_to_lossy_disk(server)
         self.cluster.start(*self.cluster.servers)

@@ -32,7 +32,8 @@ func (s *Store) Sweep() error {
 		}
 		if restoreSettings(bucket) == nil {
 			s.markIfOld(bucket, now, seen)
-			backUpSettings(bucket) // outdated by a rename, a copy over the bucket, or an older gateway
+			// The backup may be outdated, by a rename, a copy over the bucket or an older gateway.
+			backUpSettings(bucket)
 		}
 		failure := sweepUploads(bucket, func(u upload) string { return s.whyAbort(bucket, u, now) })
 		if failure = errors.Join(failure, unlessMissing(s.expire(bucket, now))); failure != nil {
@@ -50,8 +51,9 @@ func (s *Store) Sweep() error {
 	return err
 }
 
-// markIfOld marks a bucket as used once it is a day old, even if no request has named it, so that no backup of settings
-// is applied to it later. It waits a day because the directory may come from an archive that is still being extracted.
+// markIfOld marks a bucket as used once it is a day old, even if no request has named it. Backed-up settings, such as a
+// policy from a tar archive, are applied only to unused buckets. It waits a day because the archive may still be being
+// extracted.
 func (s *Store) markIfOld(bucket string, now time.Time, seen map[uint64]time.Time) {
 	info, err := os.Lstat(bucket)
 	if err != nil {

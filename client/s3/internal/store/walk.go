@@ -60,7 +60,8 @@ func (w *walk) visit(dir string) error {
 	if err != nil && !files.IsMissing(err) {
 		return err // skipping the directory would make a mirroring client think its files were deleted
 	}
-	visited, before, unread := 0, len(w.found), len(names) // unread: how many of the last names were not prefetched
+	// unread: names at the end of the list that are not prefetched yet.
+	visited, before, unread := 0, len(w.found), len(names)
 	for ; len(w.found) <= w.limit; names = names[1:] {
 		if len(names) > 0 && w.isDone(dir+names[0]) {
 			names = names[sort.Search(len(names), func(i int) bool { return !w.isDone(dir + names[i]) }):]
