@@ -11,8 +11,8 @@ namespace {
 using client::Attr;
 
 // Compares a snapshot's tree with a later state. Directories are paired by inode where possible, so that a renamed one
-// is moved back with its settings and with other users' changes in it. A directory that seems added or removed may be
-// one end of such a rename, so it is read last if the other end may still be found.
+// is moved back with its settings and with other users' changes in it. A directory that seems added or removed may
+// really have been renamed, so reading its entries is put off while its other name may still be found.
 class DifferenceFinder {
  public:
   DifferenceFinder(Shared& shared, const Work& work, const RevertSource& source, const DirectoryMoves& moves,
@@ -158,7 +158,8 @@ size_t DifferenceFinder::Pair(size_t from_name, size_t to_name) {
   return index;
 }
 
-// Queues the selected sides (`from`, `to`) of a name for reading. Skips a side that is not an unpaired directory.
+// Queues the directory at plan_.names[name] for reading, as it is in the snapshot (`from`), in the later state (`to`),
+// or both. Skips a state in which the name is not a directory, or is already paired with one in the other state.
 void DifferenceFinder::Open(size_t name, bool from, bool to) {
   const TreePlan::Name& one = plan_.names[name];
   from &= S_ISDIR(one.from.mode) && one.from_directory == kNone;

@@ -8,7 +8,7 @@ namespace shoal::api_internal {
 // Locates a tree both in a snapshot and in the live file system.
 struct RevertSource {
   pb::SnapshotInfo snapshot;
-  InodeId directory;  // the live directory at the tree's top, or else the nearest live one above it
+  InodeId directory;  // the tree's root in the live file system, or else its nearest live ancestor
   client::Attr top;   // the tree's top in the snapshot
   // The path components from `directory` down to the tree's top, each with its attributes in the snapshot.
   std::vector<std::pair<std::string, client::Attr>> way;

@@ -41,7 +41,8 @@ bool WasRemoversOwn(const TrashedName& one) {
   return WasTidiedAway(one) && WasBrief(one) && one.made_ns >= one.was.remover().writing_since_ns();
 }
 
-// Indexes the removals in the trash, so that a name can be judged temporary by what else its process removed.
+// Indexes the removals in the trash, so that undelete can tell whether a name was a temporary file from what else the
+// same process removed.
 class Removals {
  public:
   explicit Removals(const std::vector<TrashedName>& trash);

@@ -194,8 +194,8 @@ Task<Status> Undeletion::MarkIfTaken(UndeleteStep& step) {
   const Result<client::Attr> there = co_await shared_.engine->Lookup(shared_.cred, step.directory, step.name);
   if (!there && EndsTreeWork(there.error())) co_return Fail(there.error());
   step.taken = there && IsLive(shared_, there->inode);
-  // A journal must not be restored beside a database that was changed or moved here after the journal's removal. Mark
-  // such a journal as temporary, whichever process removed it.
+  // A database's journal, such as "x-wal", must not be restored beside a database that was changed or moved here after
+  // the journal's removal. Mark such a journal as temporary, so that it is skipped, whichever process removed it.
   const std::string_view database = DatabaseOf(step.name);
   if (step.taken || database.empty() || work_.temporary.wanted) co_return Status{};
   const Result<client::Attr> live = co_await shared_.engine->Lookup(shared_.cred, step.directory, database);
@@ -204,8 +204,8 @@ Task<Status> Undeletion::MarkIfTaken(UndeleteStep& step) {
   co_return Status{};
 }
 
-// The live directories on the path may be replacements for removed ones that were private. Tightens their permissions,
-// so that the restored files are not exposed.
+// Tightens the permissions of live directories on the path that have replaced removed, private ones, so that the
+// restored files are not exposed to other users.
 Task<Status> Undeletion::ProtectSuccessors() {
   if (to_ || order_.empty()) co_return Status{};
   const UndeleteStep& first = plan_->steps[order_.front()];

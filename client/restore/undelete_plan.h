@@ -1,4 +1,4 @@
-// Which names of the trash an undelete brings back.
+// Chooses which names in the trash an undelete restores.
 #pragma once
 
 #include <map>
@@ -52,9 +52,9 @@ class UndeletePlan {
   void AddNamesOfLiveDirectories();
   // Adds steps, recursively, for the contents of the directories among steps[first] and the later steps.
   void AddTrees(size_t first);
-  // Returns the indexes of the steps to carry out, latest removal first. Directories thus precede their contents, and
-  // an interrupted undelete leaves no gap in the series of removals that a retry must find. Counts in `left` the names
-  // skipped because they are taken or were removed earlier.
+  // Returns the indexes of the steps to carry out, latest removal first. Directories thus precede their contents. Also,
+  // an interrupted undelete leaves no pause between the remaining removals, which a retry would take for the start of
+  // the series. Counts in `left` the names skipped because another file has them, or because they were removed earlier.
   std::vector<size_t> Choose(UndeleteResult& left) const;
 
   // Returns the number of temporary files that Choose leaves out.

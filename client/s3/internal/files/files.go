@@ -115,7 +115,7 @@ func Statfs(stat *unix.Statfs_t) error {
 	}
 }
 
-// Stat returns what lstat or fstat said.
+// Stat returns the raw stat structure behind info, which must come from lstat or fstat.
 func Stat(info fs.FileInfo) *syscall.Stat_t { return info.Sys().(*syscall.Stat_t) }
 
 // MakePrivate creates the gateway's Hidden directory and the directory name inside it, with mode 0700, if they are

@@ -11,8 +11,9 @@ var (
 	metadataSyncs rounds
 )
 
-// FailedSyncs counts the errors of SyncMetadata. A mount reports lost changes only once, perhaps to another request's
-// sync, so a request must also check that this count has not risen. An error is counted before any later sync returns.
+// FailedSyncs counts the errors of SyncMetadata. A mount reports lost changes to only one fsync, perhaps another
+// request's. So before a request reports success, it must also check that this count has not risen since it began. An
+// error is counted before any later sync returns.
 var FailedSyncs atomic.Int64
 
 // SyncMetadata makes all earlier changes of names and attributes durable. The metaserver has one log, so an fsync of

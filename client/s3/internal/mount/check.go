@@ -32,7 +32,8 @@ func enterExisting(name string) error {
 	return dir.Chdir()
 }
 
-// CheckLinks refuses a working directory whose mount lacks nosymfollow.
+// CheckLinks returns an error unless the working directory's mount has the option nosymfollow, which keeps paths from
+// following symbolic links.
 func CheckLinks() error {
 	const noSymfollow = 0x2000 // ST_NOSYMFOLLOW
 	var stat unix.Statfs_t

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// HelperCommand is the first argument with which this program must call RunHelper.
+// HelperCommand is the command-line argument with which this program is run as its own helper process, to clone a
+// mount. On seeing it, main must call RunHelper.
 const HelperCommand = "clone-mount"
 
 func clone(point string) (int, error) {

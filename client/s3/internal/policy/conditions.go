@@ -14,7 +14,7 @@ type conditions map[string]map[string]json.RawMessage
 // versitygw accepts these condition keys but never gives them values, so policies that use them are refused.
 var emptyKeys = []string{"aws:principalarn", "aws:userid", "aws:username"}
 
-// scope has condition keys, and the only actions for which they have values.
+// scope pairs a set of policy condition keys with the only S3 actions for which those keys have values.
 type scope struct{ keys, actions []string }
 
 var scopes = []scope{

@@ -15,8 +15,8 @@ import (
 
 const maxLength = 64 << 10 // bytes; the limit of the extended attribute that stores the policy
 
-// stored is the form in which a translated policy is saved. All releases of the gateway enforce it alike. AsPut keeps
-// the text that the client sent.
+// stored is the form in which a bucket policy is saved after its translation for versitygw, the S3 server library. All
+// releases of the gateway enforce it alike. AsPut keeps the text that the client sent.
 type stored struct {
 	Version   string
 	Statement []statement

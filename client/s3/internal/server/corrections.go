@@ -38,7 +38,7 @@ func (r router) correct(c fiber.Ctx) error {
 	return nil
 }
 
-// hadNoKeys tells whether the document of an answered DeleteObjects was unreadable or empty.
+// hadNoKeys reports, judging by the response, whether a DeleteObjects request had a malformed body or listed no keys.
 func hadNoKeys(c fiber.Ctx) bool {
 	answer := c.Response().Body()
 	if c.Response().StatusCode() != http.StatusOK {

@@ -156,7 +156,8 @@ func putOf(file *limitedFile) (in s3response.PutObjectInput, err error) {
 
 func formAnswer(c fiber.Ctx, file *limitedFile, out s3response.PutObjectOutput) *controllers.Response {
 	fields := file.form.fields
-	sentTo, _, _ := strings.Cut(c.OriginalURL(), "?") // without the bucket, if that is in the host name
+	// The path as sent, which lacks the bucket if that is in the host name.
+	sentTo, _, _ := strings.Cut(c.OriginalURL(), "?")
 	location := c.BaseURL() + strings.TrimRight(sentTo, "/") + "/" + httpbinding.EscapePath(fields["key"], true)
 	answer := &controllers.Response{
 		Headers:  map[string]*string{"ETag": &out.ETag, "Location": &location, "x-amz-checksum-type": aws.String(string(out.ChecksumType))},

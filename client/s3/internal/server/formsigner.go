@@ -44,7 +44,7 @@ func (r router) verifyFormV2(c fiber.Ctx, fields map[string]string) error {
 		return s3err.GetAPIError(s3err.ErrInvalidToken)
 	}
 	err := r.checkV2(c, fields["awsaccesskeyid"], fields["signature"], fields["policy"])
-	delete(fields, "awsaccesskeyid") // the policy need not mention these
+	delete(fields, "awsaccesskeyid") // the form's policy need not list the signature's own fields
 	delete(fields, "signature")
 	return err
 }

@@ -35,7 +35,8 @@ var (
 	storageClasses = strings.Fields("STANDARD REDUCED_REDUNDANCY STANDARD_IA ONEZONE_IA INTELLIGENT_TIERING GLACIER_IR")
 )
 
-// isObjectHeader tells whether a parameter or a form's field, in lower case, stands for a header.
+// isObjectHeader reports whether a query parameter or form field, named in lower case, is to be treated as a request
+// header.
 func isObjectHeader(name string) bool {
 	return slices.Contains(contentHeaders, name) || strings.HasPrefix(name, "x-amz-") && !slices.Contains(signingHeaders, name)
 }
@@ -47,7 +48,8 @@ func checkHeaderSyntax(name, value string) error {
 	return nil
 }
 
-// clarify brings an authenticated request into the form that versitygw understands, and refuses what it would ignore.
+// clarify rewrites an authenticated request into the form that versitygw, the S3 server library, understands. It
+// refuses a request with options that versitygw would silently ignore.
 func (r router) clarify(c fiber.Ctx) error {
 	if c.Method() == fiber.MethodOptions || isFormUpload(c) {
 		return c.Next()
@@ -96,7 +98,8 @@ func checkHeaders(c fiber.Ctx) error {
 	return utils.IsChecksumAlgorithmValid(types.ChecksumAlgorithm(c.Get(store.AlgorithmHeader)))
 }
 
-// checkOperation refuses the requests that versitygw would take for another operation.
+// checkOperation refuses the requests that versitygw, the S3 server library, would mistake for a different S3
+// operation.
 func checkOperation(c fiber.Ctx) error {
 	bucket, key := target(c)
 	has := func(name string) bool { return len(c.Request().Header.PeekAll(name)) > 0 }

@@ -25,7 +25,7 @@ func liftQuery(c fiber.Ctx) error {
 			continue
 		} else if earlier, repeated := lifted[name]; !repeated {
 			lifted[name] = string(value)
-		} else if earlier != string(value) { // the signature does not fix their order
+		} else if earlier != string(value) { // the signature does not cover the order of repeated values
 			return apierr.BadRequest("InvalidArgument", "The query has several values for %s.", name)
 		}
 	}

@@ -84,7 +84,7 @@ func (r router) add(o operation, answer controllers.Controller) {
 	})
 }
 
-// allowOrigin adds the headers of CORS.
+// allowOrigin adds the response headers that the bucket's CORS rules call for.
 func (r router) allowOrigin(c fiber.Ctx) error {
 	bucket, _ := target(c)
 	return middlewares.ApplyBucketCORS(r.buckets, func(fiber.Ctx) (string, error) { return bucket, nil }, "")(c)

@@ -18,7 +18,7 @@ import (
 const (
 	maxConnections = 16384
 	maxRequests    = 2048             // concurrent requests, each of which can block a thread; further ones get SlowDown
-	maxIdle        = 15 * time.Minute // longer than clients and load balancers keep a connection
+	maxIdle        = 15 * time.Minute // for idle connections; longer than clients and load balancers keep one
 	drainTime      = time.Minute
 )
 

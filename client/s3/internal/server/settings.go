@@ -76,7 +76,8 @@ func (s unsetSetting) get(c fiber.Ctx) (*controllers.Response, error) {
 	return xmlAnswer(c, "<"+s.root+` xmlns="http://s3.amazonaws.com/doc/2006-03-01/">`+s.content+"</"+s.root+">")
 }
 
-// put accepts only the document that get returns, which means "off", and refuses any attempt to turn the setting on.
+// put serves a PUT of an unsupported bucket setting. It accepts only the document that a GET returns, which means
+// "off", and refuses any attempt to turn the setting on.
 func (s unsetSetting) put(c fiber.Ctx) (*controllers.Response, error) {
 	var document struct {
 		XMLName xml.Name

@@ -166,7 +166,8 @@ func spellings(c fiber.Ctx) []string {
 		bucket = httpbinding.EscapePath(bucket, true)
 		return []string{"/" + bucket + "/", "/" + bucket}
 	}
-	paths := []string{httpbinding.EscapePath(c.Path(), false)} // browsers and proxies change escapes
+	// re-escaped, since browsers and proxies may change the escapes.
+	paths := []string{httpbinding.EscapePath(c.Path(), false)}
 	sent, _, _ := strings.Cut(c.OriginalURL(), "?")
 	for _, path := range []string{sent, "/" + bucket + sent} { // the bucket may have come from the host name
 		if decoded, err := url.PathUnescape(path); err == nil && decoded == c.Path() {

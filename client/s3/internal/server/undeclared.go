@@ -37,7 +37,7 @@ func (h *hosts) refuseUndeclared(c fiber.Ctx, host, path string) s3err.S3Error {
 		case bucket == inPath || !isBucket(bucket):
 		case h.isEndpoint(domain) || needsBucket(c, inPath, key):
 			return apierr.BadRequest("InvalidRequest", "%s", hostAdvice(c, bucket))
-		case key != "" && !isBucket(inPath): // it would fail anyway
+		case key != "" && !isBucket(inPath): // as a path-style request it would fail anyway
 			return apierr.New(http.StatusNotFound, "NoSuchBucket", "The bucket %q does not exist. %s", inPath, hostAdvice(c, bucket))
 		}
 	}

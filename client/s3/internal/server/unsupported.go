@@ -35,7 +35,8 @@ var unsupportedSettings = map[string]string{
 	"website": "websites", "renameObject": "renaming objects", "encryption": "server-side encryption",
 }
 
-// unsupported names a feature that the request wants, and that versitygw would ignore or pretend to have.
+// unsupported returns the name of a feature that the request asks for and the gateway lacks, or "" if there is none.
+// versitygw would ignore such a feature, or pretend to have it.
 func unsupported(c fiber.Ctx) string {
 	subject := "bucket"
 	if strings.Contains(strings.Trim(c.Path(), "/"), "/") {

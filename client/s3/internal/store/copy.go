@@ -103,8 +103,9 @@ func (s *Store) CopyObject(ctx context.Context, in s3response.CopyObjectInput) (
 	return out, nil
 }
 
-// copyRange copies a range of the object to file, and returns the copy's ETag and checksum. If the object's own apply,
-// the chunkservers do the copy. Otherwise the gateway reads the bytes to hash them.
+// copyRange copies a range of the object to file, and returns the copy's ETag and checksum. If the source's stored ETag
+// and checksum are valid for the copy, the chunkservers copy the data. Otherwise the gateway reads the bytes to hash
+// them.
 func (o *object) copyRange(file io.Writer, offset, length int64, algorithm types.ChecksumAlgorithm) (copied content, err error) {
 	switch {
 	case length > maxCopyBytes:

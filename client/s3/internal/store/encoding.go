@@ -31,8 +31,8 @@ func (p *page) encode(key string) string {
 	return key
 }
 
-// encodeSparingly is for the Prefix of ListObjects, which some SDKs decode and boto3 does not. It escapes only what
-// decoding would change, or XML can't hold.
+// encodeSparingly URL-encodes the Prefix in a ListObjects response, which some SDKs decode and boto3 does not. To suit
+// both, it escapes only the characters that decoding would change or that XML can't hold.
 func (p *page) encodeSparingly(key string) string {
 	if p.encoding == types.EncodingTypeUrl {
 		return mustEscape.ReplaceAllStringFunc(key, url.QueryEscape)

@@ -37,7 +37,8 @@ func Translate(err error) s3err.S3Error {
 	return s3err.GetAPIError(s3err.ErrInternalError)
 }
 
-// translate replaces a non-nil *err with its S3 error. The methods that versitygw calls defer it.
+// translate replaces a non-nil *err with its S3 error. Each Store method that serves an S3 operation calls it with
+// defer.
 func translate(err *error) {
 	if *err != nil {
 		*err = Translate(*err)

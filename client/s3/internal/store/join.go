@@ -53,8 +53,8 @@ func (u upload) joinReady(arrived int32) error {
 	}
 }
 
-// joinExactly makes the upload's assembled file consist of exactly these parts. If the quota is exceeded, it frees the
-// copies of appended parts and retries in smaller steps.
+// joinExactly makes the file that will become the object consist of exactly these parts. If the quota is exceeded, it
+// frees the separate files of the parts that are already appended, and retries in smaller steps.
 func (j *joiner) joinExactly(parts []part) error {
 	var size int64
 	for _, p := range parts {
@@ -65,7 +65,7 @@ func (j *joiner) joinExactly(parts []part) error {
 		if !errors.Is(err, unix.EDQUOT) {
 			return err
 		}
-		smallest := j.step == minStep // if not, retry: other writers may have used the space for a step
+		smallest := j.step == minStep // if it isn't, retry: other writers may have used up the space
 		j.step = max(minStep, j.step/4)
 		if cmp.Or(j.settle(), j.startMoving()) != nil || smallest {
 			return err
@@ -95,8 +95,8 @@ func (j *joiner) joinRest(parts []part, size int64) (err error) {
 	return err
 }
 
-// progress returns how many bytes of part p have been appended at the end of the assembled file, and whether p is the
-// last part there at all.
+// progress returns how many bytes of part p are at the end of the file that will become the object, and whether p is
+// the last part appended to that file.
 func (j *joiner) progress(p part) (done int64, begun bool) {
 	first := len(j.joints)
 	for first > 0 && j.joints[first-1].isOf(p) {

@@ -79,7 +79,8 @@ func (j *joiner) close() {
 	j.file.Close()
 }
 
-// endOf returns the offset in the assembled file at which the first count index entries end.
+// endOf returns how many bytes of the future object the first count entries of the upload's index cover. Each entry
+// records one appended range.
 func (j *joiner) endOf(count int) int64 {
 	if count == 0 {
 		return 0
@@ -96,7 +97,8 @@ func (j *joiner) last() joint {
 	return j.joints[len(j.joints)-1]
 }
 
-// note writes entries into the index, in memory and in its file, starting at entry number at.
+// note writes entries into the upload's index of appended ranges, both in memory and in the index file, starting at
+// entry number at.
 func (j *joiner) note(at int, joints ...joint) error {
 	err := binary.Write(io.NewOffsetWriter(j.index, int64(at*binary.Size(joint{}))), binary.LittleEndian, joints)
 	if err == nil {
@@ -113,8 +115,8 @@ func (j *joiner) keep(count int) error {
 	return j.index.Sync()
 }
 
-// settle makes the assembled file's length agree with its index after an interruption. It truncates an unfinished
-// append, and finishes an unfinished dropLast.
+// settle makes the length of the future object's file agree with the index of appended ranges, after an interruption.
+// It truncates an unfinished append, and finishes an interrupted removal of the last range.
 func (j *joiner) settle() error {
 	for {
 		size, err := j.file.Seek(0, io.SeekEnd)

@@ -65,8 +65,8 @@ func (s *Store) list(ctx context.Context, q query, withOwner bool) (p page, err 
 	return p, err
 }
 
-// describe looks up the entries in parallel. The result has nil for common prefixes, and for objects that no longer
-// exist or whose lookup failed.
+// describe looks up the metadata of a listing's entries in parallel. The result has nil for common prefixes, and for
+// objects that no longer exist or whose lookup failed.
 func describe(bucket string, entries []entry, stat func(string) (*object, error)) ([]*object, error) {
 	objects, failures := make([]*object, len(entries)), make([]error, len(entries))
 	inParallel(len(entries), func(i int) (err error) {

@@ -117,7 +117,8 @@ func (u upload) addPart(number int32, produce func(io.Writer) (content, error)) 
 	if err != nil {
 		return r, err
 	}
-	// On an error, completing the upload retries and reports it.
+	// Append the parts received so far to the future object. An error is ignored here: completing the upload tries
+	// again, and reports it.
 	waitAtMost(joinTimeout, func() { u.joinReady(number) })
 	if _, err = os.Lstat(u.whole()); files.IsMissing(err) {
 		u.discardSoon()

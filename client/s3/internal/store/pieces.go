@@ -16,7 +16,9 @@ import (
 )
 
 const (
-	copiedShare = 32 // appended parts keep their own copy while the object is at most 1/32 of the free space
+	// An uploaded part keeps its own file after being appended to the future object, as long as that object is at most
+	// 1/copiedShare of the free space.
+	copiedShare = 32
 	stepShare   = 4
 	minStep     = 256 << 10
 )
@@ -95,9 +97,9 @@ func (j *joiner) plan(size int64) error {
 	return nil
 }
 
-// startMoving frees the parts' own copies of the bytes that are in the assembled file, now and for later parts. Older
-// gateways assume that those copies exist, and might truncate the assembled file. To lock them out, the index file is
-// renamed, and a socket, which they fail to open, takes its name.
+// startMoving frees the data of uploaded parts that has been appended to the future object, now and after each later
+// append. Older gateways assume that the parts keep their data, and might truncate the object's file. To lock them out,
+// the upload's index file is renamed, and a socket, which they fail to open, takes its name.
 func (j *joiner) startMoving() error {
 	if j.moving {
 		return nil
@@ -124,9 +126,9 @@ func (j *joiner) startMoving() error {
 	})
 }
 
-// changing opens and locks one of a part's files, syncs the upload's index, and then calls change. The lock makes Shoal
-// refuse the change if the upload's lock has been lost, since a mount loses all its locks at once. The index is locked
-// too, so its sync fails if they were lost earlier.
+// changing opens and locks one of an uploaded part's files, syncs the upload's index file, and then calls change. This
+// keeps a gateway that has lost the upload's lock from changing the part: a mount loses all its locks at once, and
+// Shoal refuses writes under a lost lock. If they were lost before this call, the sync of the locked index file fails.
 func (j *joiner) changing(one piece, change func(*os.File) error) error {
 	file, err := files.OpenLocked(one.name, 0)
 	if err != nil {
@@ -139,14 +141,15 @@ func (j *joiner) changing(one piece, change func(*os.File) error) error {
 	return change(file)
 }
 
-// release frees the files of a part that lie within its first done bytes, which are already in the assembled file. It
-// does nothing before startMoving. The part's original file is emptied but kept, since it carries the part's metadata.
+// release frees the files of an uploaded part that lie within its first done bytes, which are already appended to the
+// future object. It does nothing until startMoving is called. The part's original file is emptied but kept,
+// since it carries the part's metadata.
 func (j *joiner) release(pieces []piece, done int64) error {
 	for _, one := range pieces {
 		if !j.moving || one.end > done || one.isHead && one.end == 0 {
 			continue
 		}
-		// Empty it, so the trash keeps no data.
+		// Truncate the file before unlinking it, so that its data does not stay in the trash.
 		err := j.changing(one, func(file *os.File) error { return cut(file, 0) })
 		if err == nil && !one.isHead {
 			err = files.Unlink(one.name)
@@ -166,8 +169,8 @@ func (j *joiner) shorten(p part, one *piece, end int64) error {
 	return j.changing(*one, func(file *os.File) error { return j.moveTail(p, file, one.begin, end-one.begin, size) })
 }
 
-// moveTail truncates from, from size down to keep, in steps. Before each step it saves the bytes to be cut off in a new
-// file of part p. A byte's offset in the part is its offset in from plus shift.
+// moveTail shrinks the file `from` in steps, from `size` to `keep` bytes. Before each step it saves the bytes to be cut
+// off in a new file of part p. A byte's offset in the part is its offset in `from` plus `shift`.
 func (j *joiner) moveTail(p part, from *os.File, shift, keep, size int64) error {
 	for size > keep {
 		begin := size - min(j.step, size-keep)

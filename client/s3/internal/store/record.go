@@ -54,7 +54,7 @@ type headers struct{ contentType, encoding, disposition, language, cacheControl,
 
 func newHeaders(contentType, encoding, disposition, language, cacheControl, expires, redirect *string) headers {
 	text := aws.ToString
-	// aws-chunked describes the request, not the object.
+	// Don't store the content encoding aws-chunked: it describes how the request was sent, not the object.
 	encodings := slices.DeleteFunc(strings.Split(text(encoding), ","), func(one string) bool {
 		return strings.TrimSpace(one) == "aws-chunked"
 	})
@@ -107,7 +107,7 @@ func decode(data []byte, err error) (record, error) {
 		escapedName, escapedValue, _ := bytes.Cut(pair, []byte("="))
 		name, badName := url.QueryUnescape(string(escapedName))
 		value, badValue := url.QueryUnescape(string(escapedValue))
-		if badName != nil || badValue != nil { // users of mounts can store anything here
+		if badName != nil || badValue != nil { // skip it: users of mounts can put anything into this attribute
 			continue
 		}
 		if at := slices.IndexFunc(fields[:], func(one field) bool { return one.name == name }); at >= 0 {

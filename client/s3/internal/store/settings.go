@@ -71,7 +71,7 @@ func (b *bucketSettings) use(bucket string) error {
 		markUsed(bucket)
 	}
 	if !b.isBackedUp(bucket) {
-		backUpSettings(bucket) // outdated by a rename, a copy over the bucket, or an older gateway
+		backUpSettings(bucket) // the backup may be outdated, by a rename, a copy over the bucket or an older gateway
 	}
 	b.cache.Put(bucket, files.VersionOf(info), nil, 0)
 	return nil

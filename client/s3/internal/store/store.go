@@ -49,7 +49,8 @@ type Store struct {
 	seen      map[uint64]time.Time // by a bucket's inode: its ctime when Sweep first saw it; used only by Sweep
 }
 
-// New prepares the working directory. Lifecycle rules count in days of the given length.
+// New returns a Store for the buckets in the working directory, and creates the gateway's own directories and lock
+// files there. Lifecycle rules count in days of the given length.
 func New(day time.Duration) (*Store, error) {
 	if err := cmp.Or(files.MakePrivate(locksDir), files.MakePrivate(transitDir)); err != nil {
 		return nil, err
