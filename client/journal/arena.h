@@ -20,7 +20,8 @@ namespace shoal::client {
 class Arena : public std::enable_shared_from_this<Arena> {
  public:
   static constexpr size_t kSlabBytes = kMaxIo + 4096;
-  static constexpr uint32_t kIdleTicks = 120;  // a slab's pages are freed only after this: fresh ones cost a fault each
+  // Calls of Tick for which a slab must be idle before its pages are freed. Getting them back costs a page fault each.
+  static constexpr uint32_t kIdleTicks = 120;
 
   // The part of a slab's description that is stored in the file.
   struct SlabHead {
@@ -32,7 +33,7 @@ class Arena : public std::enable_shared_from_this<Arena> {
     uint8_t* bytes = nullptr;
     uint64_t position = 0;             // in the file
     uint32_t idle = 0;                 // ticks since it was used
-    size_t touched = 0;                // see Journal::TouchedBytes
+    size_t touched = 0;                // leading bytes known to be writable without a page fault
     size_t size_class = 0, cells = 0;  // the Journal's private copy of `head`, so it need not read the file
     std::vector<uint8_t*> free_cells;
     std::shared_ptr<Arena> lender;  // keeps the Arena alive while the slab is lent as a Buffer

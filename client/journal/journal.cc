@@ -162,8 +162,8 @@ void Journal::Free(Slab* slab, Cell* cell) {
   slab->free_cells.push_back(reinterpret_cast<uint8_t*>(cell));
 }
 
-// Frees the slabs without records. The slab of each size that is next in line is kept until it has been idle for
-// kIdleTicks; otherwise each burst of records would fault in another one.
+// Frees the slabs that hold no records. For each record size, the slab that would be used next is kept until it has
+// been idle for kIdleTicks; otherwise each burst of records would page-fault a new slab in.
 void Journal::Tick() {
   for (std::vector<Slab*>& slabs : with_room_) {
     const Slab* next = slabs.empty() ? nullptr : slabs.back();

@@ -69,7 +69,8 @@ class Journal {
   explicit Journal(std::shared_ptr<Arena> arena) : arena_(std::move(arena)) {}
   ~Journal();
 
-  // Returns whether a client engine has already run on this journal. If so, the next must call Succeed, not Start.
+  // Returns whether an earlier process has already run a client on this journal. If so, resume its session with
+  // Engine::Succeed instead of calling Engine::Start.
   bool HasSession() const { return head().root != 0; }
   // Returns a buffer of Arena::kSlabBytes, inside the journal if there is room. Large writes from such a buffer are
   // recorded without a copy. Any thread may call it.
@@ -96,7 +97,7 @@ class Journal {
   };
   // Hands over the previous process's records, sorted by kind and then oldest first.
   std::vector<Inherited> TakeInherited() { return std::exchange(inherited_, {}); }
-  // A few times a second: gives idle memory back.
+  // Returns idle memory to the system. Call it a few times a second.
   void Tick();
   // Leaves the file in its present state to the process that takes over. This process may still write to entries and
   // buffers, but that no longer reaches the file, and what it reads from them is meaningless.

@@ -13,7 +13,8 @@ namespace api_internal {
 namespace mirror {
 namespace {
 
-// The steps of one round. Lives in the coroutine that awaits Run.
+// Runs one mirror round: snapshots the source, plans, sends, verifies, and deletes old snapshots. Lives in the
+// coroutine that awaits Run.
 class Steps {
  public:
   Steps(Round& round, MirrorOptions options)
@@ -191,7 +192,7 @@ Task<Status> Steps::ExpireCopies() {
 // target; those stay for `options_.keep` after they were superseded, like any target's.
 Task<Status> Steps::DeleteOriginals() {
   const std::vector<Snapshot> all = source_.With(target_);
-  std::set<int64_t> copied;  // the times of whole rounds, in either direction
+  std::set<int64_t> copied;  // times of the verified copies, in either direction
   for (const History* side : {&source_, &target_}) {
     for (const Snapshot& one : side->With(side == &source_ ? target_ : source_)) {
       if (one.to == side->tag() && !one.unverified) copied.insert(one.time_ns);

@@ -30,7 +30,7 @@ class SourceOriginals final : public Originals {
   struct Content {
     Baseline baseline;
     InodeId seed, part;
-    size_t part_beside = 0;  // index in TreePlan::names of the name in whose directory `part` lies
+    size_t part_beside = 0;  // index in TreePlan::names; the partial copy `part` is in that name's directory
   };
 
   void AddDirectory(const Plan::Directory& directory, size_t depth);
@@ -128,8 +128,8 @@ Task<Result<InodeId>> SourceOriginals::MakeFile(const client::Cred& maker, size_
     CO_TRY(co_await engine_.Unlink(round_.target.cred, plan_.directories[other.directory].live, part_name));
   }
   CloneFamilies::Turn turn;
-  // Look for a copied clone of this file to start from. Skip that if the target has an old version (the seed) but no
-  // baseline: then nothing tells whether the clone is more similar than the seed.
+  // Look for a clone of this file that the target already has, to start from. Skip that if the target has an old
+  // version of the file (`seed`) whose source version (`baseline`) is unknown: the clone may be less similar than that.
   if (wanted.IsRegular() && (!content.seed || content.baseline))
     turn = co_await clones_.Begin(wanted, content.baseline);
   if (turn.baseline) {

@@ -20,7 +20,8 @@ class CloneFamilies {
   CloneFamilies(Round& round, const Comparison& comparison)
       : round_(round), comparison_(comparison), ended_(round.loop) {}
   // Finds a file in the target from which the copy of `original` can be cloned; may wait until one is sent. `own` is
-  // the file's version from the last round, if any. If `original` still shares chunks with that, no other is returned.
+  // the file's version from the last mirror round, if any. If `original` still shares chunks with it, returns an empty
+  // Turn.
   Task<Turn> Begin(const Item& original, Baseline own);
   // Wakes the clones that wait for this file. `sent` is the file and its new copy, or empty if sending failed.
   void End(const Turn& turn, Baseline sent);

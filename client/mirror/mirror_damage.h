@@ -7,8 +7,8 @@
 namespace shoal::api_internal::mirror {
 
 // Fills `side.damage` with the unreadable files and chunks below a live directory. Takes a single request if the whole
-// cluster is healthy. Finds nothing with a client key, which may not ask. At the target, it also includes damaged
-// chunks that repair may or may not be able to restore.
+// cluster is healthy. Finds nothing with a client key, which lacks the right to query cluster health. For the mirror's
+// target, it also includes damaged chunks that repair might still restore.
 Task<Status> FindDamage(Round& round, Side& side, InodeId directory);
 
 // For each damaged chunk of `file`, marks the chunk at the same index of its earlier version `older` as damaged too:

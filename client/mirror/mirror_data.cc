@@ -16,7 +16,8 @@ constexpr uint32_t kExtentsAtOnce = 64;
 constexpr size_t kChunksAtOnce = 2;   // per file: one is compared while the other is sent
 constexpr size_t kPiecesAtOnce = 16;  // concurrent transfers of up to 1 MiB, per chunk
 
-// The indexes of the chunks that may differ.
+// Returns the indexes of the chunks in which `original` and `copy` may differ. Omits chunks that neither file has
+// changed since `baseline`, a pair of earlier versions known to be equal.
 Task<Result<std::vector<uint64_t>>> DoubtfulChunks(Round& round, Side& side, const Item& original, InodeId copy,
                                                    Baseline baseline) {
   if (original.size == 0) co_return std::vector<uint64_t>();
@@ -120,8 +121,8 @@ Task<Status> FilePair::SendPiece(Blocks blocks) {
   co_return Status{};
 }
 
-// Clones the chunks of `seed`, a similar file of the target, into `copy`. Skips that if an earlier round has already
-// extended `copy` so far, to keep what that round sent.
+// Clones the chunks of `seed`, a similar file of the target, into `copy`. Does nothing if `copy` is already as long as
+// `seed` or `size`, to keep the data that an interrupted mirror round sent.
 Task<Status> CloneSeed(Side& target, InodeId seed, client::Opened& copy, uint64_t size) {
   CO_TRY_ASSIGN(client::Opened from, co_await target.Open(seed));
   const uint64_t length = std::min(from.attr.size, (size + kChunkSize - 1) / kChunkSize * kChunkSize);

@@ -40,7 +40,7 @@ class History {
 
   InodeId directory() const { return directory_; }
   const std::string& tag() const { return tag_; }
-  // The next three methods report what Load has found.
+  // Returns whether Load found this directory to be below the target directory of a mirror.
   bool IsInsideCopy() const { return inside_copy_; }
   const Snapshot* NewestCopy() const;  // the newest verified copy here, of any source; null if none
   // Returns this directory's snapshots from mirroring to or from `other`'s directory, oldest first.

@@ -40,7 +40,8 @@ class Planner {
   bool IsSpared(const Versions& v) const {
     return Spares(comparison_.at_source, v.base, v.wanted) && Spares(comparison_.at_target, v.base_copy, v.found);
   }
-  // Returns whether no round has touched the target since the last completed one. False during verification.
+  // Returns whether a mirror round has completed and no later one was interrupted, so that any change in the target
+  // since then is somebody else's. Always false during verification.
   bool IsSettled() const { return comparison_.top.base && comparison_.unfinished.empty() && !comparison_.verifies; }
   void Foreign(const client::TreePath& path) {
     if (plan_.foreign++ == 0) plan_.first_foreign = path;
@@ -225,7 +226,7 @@ Task<Result<bool>> Planner::IsAlike(Side& side, const Item& original, const Item
   }
   CO_TRY_ASSIGN(client::Xattrs here, co_await side.Xattrs(original));
   CO_TRY_ASSIGN(client::Xattrs there, co_await round_.target.Xattrs(found));
-  // Ignore the xattrs that renames and gateways change at the target.
+  // Ignore the xattrs that the target changes by itself: on a rename, or when its S3 gateway derives them.
   const auto is_derived = [](const auto& one) {
     return IsPlaceXattr(one.first) || IsDerivedByGateway(one.first, one.second);
   };

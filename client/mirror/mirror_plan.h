@@ -1,7 +1,8 @@
 // What a mirror's target lacks, and how it gets that.
 //
-// A file is built under another name and renamed when it is whole. So wherever a round ends, each file of the target
-// is as in the last copy or as in the snapshot of an unfinished round. Any other is somebody else's work.
+// A file is built under a temporary name and renamed when complete. So even after an interrupted mirror round, each
+// target file matches either the last completed copy or the source snapshot of an interrupted round. A file that
+// matches neither was changed by somebody else.
 #pragma once
 
 #include <deque>
@@ -40,8 +41,8 @@ struct Plan {
     Directory* parent = nullptr;
     client::TreePath path;
     Item wanted, found;    // in the source and the target; removed if not `wanted`, made if not `found`
-    bool differs = false;  // its attributes differ, apart from the time
-    bool touched = false;  // its time has to be set
+    bool differs = false;  // its attributes differ, other than the mtime
+    bool touched = false;  // its mtime must be set to the source's
   };
   // A name in the target, and what it was when it was compared.
   struct Name {

@@ -1,4 +1,5 @@
-// The two clusters of a mirror. A round lives on the target's loop, and visits the source's for each call there.
+// Access to a mirror's source and target clusters. A mirror round runs on the event loop of the target's client, and
+// switches to the source's loop for each call to the source.
 #pragma once
 
 #include <sys/stat.h>
@@ -14,7 +15,7 @@
 
 namespace shoal::api_internal::mirror {
 
-inline constexpr size_t kFilesInFlight = 128;  // the other site may be far away
+inline constexpr size_t kFilesInFlight = 128;  // high, to hide the latency to a distant cluster
 
 // The attributes of a file or directory in a mirror's source or target. Converts to false if there is no such entry.
 struct Item : client::Attr {
@@ -50,7 +51,8 @@ class Side {
   Damage damage;                                  // see mirror_damage.h
   std::unordered_map<InodeId, Error> unreadable;  // by Item::inode
 
-  // Makes and awaits a task on this side's loop. The task must not refer to temporaries of `make`.
+  // Calls `make` and awaits the task that it returns, both on this cluster's event loop, then switches back to the
+  // caller's loop. The task must not refer to temporaries of `make`.
   template <typename Make>
   std::invoke_result_t<Make> Call(Make make) {
     co_await place.shared->link->loop.SwitchTo();
@@ -69,7 +71,7 @@ class Side {
   }
   void NoteFailedRead(InodeId inode, Error& error);
 
-  Task<Result<Item>> Top();  // what `place` names
+  Task<Result<Item>> Top();  // returns the mirror's source or target directory
   Task<Result<Item>> Stat(InodeId inode);
   Task<Result<Item>> InSnapshot(uint64_t snapshot, InodeId origin);
   Task<Result<Item>> Find(InodeId directory, const std::string& name);  // a missing name is no error
@@ -102,8 +104,8 @@ struct Round {
   const uint64_t lock_owner = ++target.place.shared->link->last_number;
   InodeId locked;           // the target directory, once this round has locked it
   std::string part_prefix;  // the prefix of partial files' temporary names
-  // Seeds the hash in temporary names. It changes with each completed round, because after failing back the source may
-  // contain such names too.
+  // Seeds the hash in partial files' temporary names. It changes with each completed round, to avoid collisions: after
+  // the mirror's direction is reversed, the source may contain the temporary names of earlier rounds.
   uint64_t part_seed = 0;
   std::map<InodeId, std::string> left_out;    // what the source can't read, by Item::origin: the path, and why
   Semaphore pieces{loop, 64};                 // limits the data transfers of up to 1 MiB in flight

@@ -14,7 +14,8 @@ struct Start {
   bool empty = false;                // the target has no names
 };
 
-// Makes the target if it is missing, locks it (Round::locked), and loads both histories. Errors: see MirrorOnce.
+// Creates the target directory if it is missing, locks it, and loads the lists of both sides' mirror snapshots into
+// `source` and `target`. Errors: see MirrorOnce.
 Task<Result<Start>> StartRound(Round& round, MirrorOptions options, History& source, History& target);
 
 // The advice appended to errors that refuse to overwrite the target.

@@ -1,5 +1,4 @@
-// CheckFlags: the client's own check of chattr(1) flags, for operations that reach the metaserver too late to be
-// refused.
+// CheckFlags: checks chattr(1) flags in the client, for operations that the metaserver learns of too late to refuse.
 #pragma once
 
 #include <cstdint>

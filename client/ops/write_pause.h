@@ -7,10 +7,10 @@
 
 namespace shoal::client {
 
-// Holds back this client's writes while the metaserver records a snapshot. Once the HOLD step is answered, the
-// metaserver has every change that programs were told is done, and this client changes no chunk until it gets a new
-// write grant. That is so whether a message or the time limit ends the pause. Files that the request exempts are not
-// waited for, and keep their grants.
+// Holds back this client's writes while the metaserver records a snapshot. Once the client has answered the HOLD step
+// of PAUSE_WRITES, the metaserver has every change that programs were told is done. The client then changes no chunk
+// until the metaserver grants it anew, even if the pause ends by timeout. Files that the request exempts are not
+// flushed, and stay writable.
 // Owner: EngineImpl; lives on its loop. Errors go to the metaserver, which tries again.
 class WritePause {
  public:

@@ -12,7 +12,8 @@ struct Reader::Turn {
   size_t which;
   SteadyTime moved;                          // when bytes of its answer, or of answers ahead of it, last arrived
   std::shared_ptr<Connection> connection{};  // null until connected
-  // Bytes received on the connection: at the last check, and an upper estimate for when this answer is complete.
+  // Byte counts of the connection: `received` at the last check, and `due` an upper estimate of the count at which this
+  // attempt's answer will be complete.
   uint64_t received = 0, due = 0;
   bool over = false;
 };

@@ -1,4 +1,4 @@
-// SlowReads: when a read whose bytes only trickle in is tried elsewhere, too.
+// SlowReads: limits how often a read whose bytes only trickle in is also sent to a second server.
 #pragma once
 
 #include "common/rpc/rpc.h"

@@ -1,4 +1,4 @@
-// What the calls on the settings of a directory have in common.
+// Helpers for the calls that set a directory's trash, quota, snapshot schedule or change feed.
 #pragma once
 
 #include <chrono>

@@ -9,9 +9,9 @@
 namespace shoal::api_internal {
 namespace {
 
-// Decides which differences Undo reverts. Each name is first judged alone. A name that must stay unreverted then keeps
-// all other names of its inodes unreverted, so that no rename is half undone. It may do the same to the other files of
-// its version-control repository or database.
+// Decides which differences Undo reverts. Each name is first judged alone. If a name must stay unreverted, so do all
+// other names of its inodes, so that no rename is half undone. So may the other files of its version-control repository
+// or database, if a mix of old and new files could corrupt that.
 class UndoJudge {
  public:
   UndoJudge(Shared& shared, UndoScope scope, uint64_t from, uint64_t to, TreePlan& plan);
@@ -218,7 +218,8 @@ bool UndoJudge::IsSplit(const Unit& unit) const {
 
 void UndoJudge::KeepUnitsWhole() {
   std::vector<Unit> units = FindUnits();
-  for (bool again = true; std::exchange(again, false);) {  // a hard link or a rename may lead to another unit
+  // repeat: through a hard link or rename, keeping one repository or database unreverted may affect another.
+  for (bool again = true; std::exchange(again, false);) {
     for (Unit& unit : units) {
       if (!IsSplit(unit)) continue;
       for (const size_t index : std::exchange(unit.names, {})) HoldBack(index);

@@ -17,8 +17,8 @@ class DirectoryMoves {
   // across a quota boundary, which is impossible.
   Task<Result<bool>> LearnFrom(const TreePlan& plan);
 
-  // If an earlier plan missed that `directory` was moved, returns its current attributes; otherwise null. A walk can
-  // miss that, as when the directory has changed places with its parent and each hides the other's name.
+  // If an earlier plan missed that `directory` was moved, returns its current attributes; otherwise null. Comparing the
+  // trees can miss a move, for example when a directory has changed places with its parent.
   const client::Attr* Missed(InodeId directory) const;
   bool CrossesQuota(InodeId directory) const { return crossing_.contains(directory); }
 

@@ -5,7 +5,7 @@
         file.write("hello\\n")
     print(fs.listdir("/"))
 
-pandas and others take the URL shoal:///hello.txt: shoal.spec tells fsspec what it is.
+pandas and other users of fsspec accept URLs like shoal:///hello.txt, which the module shoal.spec implements.
 """
 from typing import Any
 

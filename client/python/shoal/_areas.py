@@ -91,7 +91,7 @@ class Areas:
                  before: Optional[Time] = None) -> Undeleted:
         """Brings back what was last removed at this path, or below it if it is a directory. Nothing is replaced.
 
-        Without `since`, it restores the latest burst of removals, back to a pause of five seconds.
+        Without `since`, it restores the latest burst of removals, going back until two are five seconds apart.
         """
         times = [0 if time is None else _to_ns(time) for time in (since, before)]
         options, done = _library.UndeleteOptions(None if to is None else named(to), *times), _library.Undeleted()
@@ -125,7 +125,7 @@ class Areas:
     # ---- snapshots ----
 
     def create_snapshot(self, directory: StrPath, name: Optional[str] = None) -> Snapshot:
-        """The directory as it is now becomes readable as .snapshots/NAME. The default name is made of the time."""
+        """Takes a snapshot of the directory, readable as .snapshots/NAME. By default it is named after the time."""
         made = lib.create_snapshot(self.connection(), named(directory), _to_name(name))
         return taken(made, _library.Snapshot, _values.to_snapshot)
 
@@ -166,7 +166,7 @@ class Areas:
 
     def restore(self, path: StrPath, snapshot: str, *, dry_run: bool = False,
                 on_change: Optional[Callable[[Change], object]] = None) -> Reverted:
-        """Makes a path, which need not exist, what it was in a snapshot: what was added below it is removed.
+        """Returns a file or tree, even a removed one, to its state in a snapshot. Later additions are removed.
 
         `on_change` is called for each change before any is reverted. If it raises, nothing is changed.
         """
@@ -178,7 +178,8 @@ class Areas:
              on_change: Optional[Callable[[Change], object]] = None) -> Reverted:
         """Reverts what one user has changed below a directory since a time, from the last snapshot before that time.
 
-        What others have changed too stays, and is a conflict. `on_change` is as for restore.
+        Anything that other users have also changed is left alone and reported as a conflict. `on_change` is called
+        for each change before any is reverted.
         """
         uid = _to_uid(uid)
         with calling(on_change, _library.Change, _values.to_change) as each:
@@ -221,7 +222,7 @@ class Areas:
                        uid: Optional[int] = None, timeout: Optional[Duration] = None) -> ChangeFeed:
         """Returns an iterator of the changes at and below a path: after `cursor`, else from `since`, else from now.
 
-        With `uid`, only that user's. No change is left out silently: this call or the iteration raises ChangeGapError.
+        `uid` selects one user's changes. If changes may be missing, this call or the iteration raises ChangeGapError.
         errno.ENODATA: no change feed covers the path. errno.EINVAL: the cursor is malformed.
         """
         if cursor is not None and not cursor:  # as from a truncated file; the library would skip to the present

@@ -29,7 +29,7 @@ class ChangeGapError(OSError):
 class ChangeFeed(Iterator[ChangeEvent]):
     """The changes at and below a path, in the order in which they were made: an iterator that `with` can close.
 
-    It stops when it has given all changes and no other comes within `timeout`, and can go on after that, as it can
+    Iteration stops when no new change arrives within `timeout`. It can be resumed after that, and also
     after KeyboardInterrupt. One thread at a time reads. Another may close it, which stops the iteration.
     """
 

@@ -109,7 +109,7 @@ class RawFile(io.RawIOBase):
             return self._read_rest()
 
     def _read_rest(self) -> bytes:
-        # Most files are small, and then one call tells that this is all.
+        # Most files are small, so try one short read first: if it reaches the end, no stat is needed.
         start = bytearray(_SMALL)
         count = self.readinto(start)
         if count < _SMALL:
@@ -156,9 +156,9 @@ class RawFile(io.RawIOBase):
             raise
 
     def append(self, record: Any, /) -> int:
-        """Puts a record of up to 16 MiB at the end, whoever else appends anywhere. Returns the offset at which it begins.
+        """Appends a record of up to 16 MiB and returns its offset. Other clients may append at the same time.
 
-        It is part of the file as a whole, once, or not at all, whatever process or server dies meanwhile.
+        The record appears whole and once, or not at all, even if a process or server dies.
         """
         self._check(self.writable(), "written")
         with Buffer(record, writable=False) as memory:
@@ -171,7 +171,7 @@ class RawFile(io.RawIOBase):
         return size
 
     def sync(self) -> None:
-        """What was written survives a power cut of the whole cluster (call flush() before if there is a buffer)."""
+        """Makes the written data survive a power cut of the whole cluster. Flush any buffered wrapper first."""
         self._call(lib.fsync)
 
     # ---- the rest ----
@@ -238,7 +238,7 @@ def copy_bytes(source: RawFile, target: RawFile) -> None:
 
 
 class Reader(io.BufferedReader):
-    """A file that is read through a buffer. Other processes can get it by pickle, and open the same file then."""
+    """A buffered reader. It can be pickled: unpickling reopens the same file at the same position."""
     raw: RawFile
 
     @property

@@ -273,7 +273,7 @@ class _Signals(threading.local):
             atexit.register(watch_calls, None, None)  # the library must not call into Python once that has shut down
         handling = self._handle()
         next(handling)
-        # After an exception it returns 1, which cancels the call.
+        # The callback returns 1, which cancels the library call, once a signal handler has raised.
         watch = ctypes.CFUNCTYPE(_INT)(functools.partial(next, handling, 1))
         watch_calls(watch, None)
         self.watch = watch

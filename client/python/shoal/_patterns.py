@@ -1,4 +1,4 @@
-"""fsspec's patterns, with one more rule: in each part of a path, a name that exists wins over what it would match.
+"""fsspec's globbing, except that a path component with wildcards is taken literally if a file of that name exists.
 
 `files` is a FileSystem or the module os. Paths are absolute and have no slash at their end.
 """
@@ -125,7 +125,7 @@ def _is_forbidden(files: Any, path: str) -> bool:
 
 
 def expand(files: Any, paths: list[str], recursive: bool, maxdepth: Optional[int]) -> dict[str, bool]:
-    """As fsspec's expand_path; it also tells of each path whether it leads to a directory."""
+    """Like fsspec's expand_path, but maps each path to whether it is a directory or a link to one."""
     check_depth(maxdepth)
     found: dict[str, bool] = {}
 

@@ -29,7 +29,7 @@ class _Deferred:
 
     def __init__(self, files: FileSystem, path: str, kind: str, size: int) -> None:
         target = path if kind == "x" else follow(files, path)
-        with contextlib.suppress(FileNotFoundError):  # what open would refuse is refused now, and not at the end
+        with contextlib.suppress(FileNotFoundError):  # raise open()'s errors now rather than at commit
             files.lstat(target)
             if kind == "x":
                 raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), path)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Path(NamedTuple):
-    """An argument: absolute and without a slash at its end, and whether it had one."""
+    """A path argument: `name` is absolute, without a trailing slash; `slash` says whether the caller wrote one."""
     name: str
     slash: bool
 
@@ -169,7 +169,7 @@ def remove(files: FileSystem, paths: list[Path], recursive: bool, maxdepth: Opti
 
 
 class Mover:
-    """One call of mv. It replaces only a file that is named as the target, and none that the same call moves."""
+    """Runs one mv. It overwrites a file only if that is the explicit target and is not itself being moved."""
 
     def __init__(self, files: FileSystem, make_parent: Callable[[str], None]) -> None:
         self._files, self._make_parent = files, make_parent

@@ -30,7 +30,7 @@ def is_about_path(error: OSError, stat: Callable[[Any], os.stat_result]) -> bool
 
 
 def look(stat: Callable[[Any], os.stat_result], path: Any) -> Optional[os.stat_result]:
-    """What stat or lstat gives, if the path leads to something."""
+    """Returns stat(path), or None if the path is missing or inaccessible. Raises if the cluster fails."""
     try:
         return stat(path)
     except OSError as error:
@@ -101,8 +101,8 @@ def makedirs(files: FileSystem, path: str, mode: int, exist_ok: bool) -> None:
 
 def traverse(top: Any, visit: Callable[[Any, int], Optional[tuple[Seen, Callable[[], list[Any]]]]],
              topdown: bool) -> Iterator[Seen]:
-    """Depth first. `visit` gets a path and its depth from 1 on, and gives what is yielded for it and a function that
-    names the paths below. If `topdown`, that is called after the yield, so the caller can prune."""
+    """Walks a tree depth first. visit(path, depth), with depth 1 at `top`, returns the value to yield and a function
+    that lists the children. If `topdown`, that function is called after the yield, so the caller can prune."""
     stack: list[tuple[Any, int]] = [(top, 1)]
     while stack:
         item, depth = stack.pop()

@@ -253,7 +253,7 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
                            literal=_is_called_by_mapper())
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: Optional[int] = None, **_: Any) -> None:
-        """Renames, which others see at once and as a whole. Lists and patterns go into the directory `path2`.
+        """Renames each file atomically. If `path1` is a list or pattern, its files move into the directory `path2`.
 
         A directory that leaves or enters a quota is copied, and then removed.
         """
@@ -318,7 +318,7 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
         file = super().open(path, mode, *arguments, **options)
         if isinstance(file, io.TextIOWrapper) and isinstance(file.buffer, (Writer, Updater)):
             encoding, errors = file.encoding, file.errors
-            # Our wrapper, whose tell() waits for no server.
+            # Use our own text wrapper: io's flushes in tell(), which would wait for the servers.
             return Text(file.detach(), encoding, errors, options.get("newline"))
         return file
 

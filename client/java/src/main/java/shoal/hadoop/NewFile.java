@@ -56,7 +56,7 @@ final class NewFile {
     }
 
     private static OpenFile replace(Client client, String name, int mode) throws IOException {
-        // Hadoop's jobs skip names that begin with a dot.
+        // Begin the temporary name with a dot, so that Hadoop's jobs skip the file.
         String temporary = beside(name, ".shoal-" + UUID.randomUUID());
         OpenFile file = client.open(temporary, NEW, mode);
         try {

@@ -79,7 +79,7 @@ final class Quotas {
                 .quota(names > 0 ? names : RESET).spaceQuota(Math.max(quota.maxBytes(), RESET)).build();
     }
 
-    /** Walks the tree. FileSystem's own walk would ask for the quota of every directory in it. */
+    /** Sums a tree's usage by walking it. Hadoop's default walk would ask for the quota of every directory. */
     static ContentSummary count(FileSystem fs, Path top) throws IOException {
         long bytes = 0;
         long files = 0;
