@@ -27,7 +27,8 @@ class OrderBatches {
   // Sends `request` in a batch and returns the serialized response, or an error as Chunkservers::Call does. `timeout`
   // starts when the batch is sent. The request is sent on the server's current connection or not at all.
   Task<Result<std::string>> Send(uint32_t server, pb::Method method, std::string request, Duration timeout);
-  // Sends the requests queued for `server` without waiting for more to batch. Call it when one of them becomes urgent.
+  // Sends the requests queued for `server` without waiting for more to batch. Call it when no more will come, or one of
+  // them is urgent.
   void Hurry(uint32_t server);
 
  private:
