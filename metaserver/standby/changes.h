@@ -13,8 +13,8 @@ class WriteBatch;
 namespace shoal::meta::standby {
 
 void AppendChanges(const leveldb::WriteBatch& batch, std::string* changes);
-// Parses `changes` into `batch`. Returns false if they are malformed. Sets `cluster` to the new value of the cluster
-// record, if they write it. Skips keys that sort after `last_key`.
+// Parses `changes` into `batch`. Returns false if they are malformed. If they write the record that describes the
+// cluster, sets `cluster` to its new value. Skips keys that sort after `last_key`.
 bool ReadChanges(std::string_view changes, leveldb::WriteBatch* batch, std::string_view* cluster,
                  std::optional<std::string_view> last_key = {});
 

@@ -3,9 +3,9 @@
 
 namespace shoal::meta::standby {
 
-// Called at each tick of a metaserver that is neither primary nor trying to be. Reads the leadership record once the
-// primary has been silent too long. If this one may have lost log entries, it also asks the others where their logs
-// end.
+// Called at each tick of a metaserver that is neither primary nor trying to be. Once the primary has been silent too
+// long, reads from etcd the record of who is primary, to prepare a takeover. If this metaserver may have lost log
+// entries, it also asks the others where their logs end.
 void Protocol::Elect() {
   const bool waited = now_ - waits_from_ >= ElectionTimeout();
   const bool awaits_eviction = damaged_ && (record_.term != term_ || record_.in_sync.contains(self_));
@@ -40,7 +40,8 @@ void Protocol::TakeOver() {
   next.term = term_ + 1;
   next.primary = primary;
   if (primary != self_) {
-    next.in_sync.clear();  // as the only member in sync, it takes over once it learns of this
+    // Leaves the appointed member as the only one in sync, so it takes over once it reads the record.
+    next.in_sync.clear();
   } else {
     if (record_.primary != self_) next.in_sync.erase(record_.primary);
     next.floor = std::max(next.floor, std::min(told_durable_, committed_));
@@ -60,8 +61,8 @@ bool Protocol::DoubtAllows() const {
     if (member == self_) continue;
     const auto found = said_.find(member);
     const BootTime silent = SilenceOf(member);
-    // Ignore a member that has been silent too long, unless this member knows that its own log has lost acknowledged
-    // entries.
+    // Don't let a member that has been silent too long block the takeover, unless this member knows that its own log
+    // has lost acknowledged entries.
     if (silent > settings_.timeout && !(gone_back() && On(Rule::kFloor))) continue;
     if (found == said_.end() || silent > 3 * settings_.beat || !found->second.standing.in_doubt) return false;
     const Position end = found->second.standing.end;
@@ -71,8 +72,8 @@ bool Protocol::DoubtAllows() const {
 }
 
 // Returns who should become primary: this member or, if it may have lost log entries, whichever of it and the
-// out-of-sync members has the longest log. Returns 0 if that is not known yet, or if the longest log ends before
-// record_.floor.
+// out-of-sync members has the longest log. Returns 0 if that is not known yet, or if even the longest log ends before
+// record_.floor, a position that all in-sync members had synced.
 Member Protocol::Newest() const {
   if (!in_doubt_) return self_;
   Member newest = self_;

@@ -9,8 +9,8 @@
 
 namespace shoal::meta::standby {
 
-// The epoch is stored in the upper bits of term numbers and of the leadership record's revisions, so those of a later
-// epoch always compare greater.
+// The epoch (the number of the metaservers' current etcd cluster) is stored in the upper bits of term numbers and of
+// the leadership record's revisions, so those of a later epoch always compare greater.
 inline constexpr int kTermBits = 24, kRevisionBits = 32;
 
 inline uint64_t EpochOf(uint64_t term) { return term >> kTermBits; }

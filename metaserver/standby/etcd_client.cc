@@ -77,7 +77,8 @@ class Exchange {
 // Reads a 64-bit field. Protobuf's JSON encodes those as strings, and omits zeros.
 uint64_t Number(const json& object, const char* name) { return std::stoull(object.value(name, "0")); }
 
-// The key contains the epoch, so that a compare-and-swap that reaches the etcd of another epoch matches nothing.
+// Returns the etcd key of the leadership record. It contains the epoch, which numbers the etcd cluster, so a
+// compare-and-swap that reaches an earlier or later cluster matches nothing.
 json KeyOf(uint64_t epoch) { return Base64("shoal/metaservers/" + std::to_string(epoch)); }
 
 uint64_t Revision(uint64_t term, uint64_t of_etcd) { return EpochOf(term) << kRevisionBits | of_etcd; }

@@ -26,8 +26,8 @@ constexpr auto kTendTime = 1s;  // timeout of one request to etcd
 constexpr int kSwapsAtOnce = 100;
 constexpr Duration kFoundingTime = 20s, kFoundingPause = 20ms;
 
-// A config key that holds a hash of the host name and directory path. It distinguishes a directory that two metaservers
-// share from a copy of another metaserver's directory.
+// A config key that holds a hash of the host name and the etcd directory's path. If a directory is configured for
+// another metaserver, the hash tells whether it is shared with that one or is a copy of its directory.
 constexpr const char* kPlaceKey = "shoal-place";
 std::string PlaceOf(const EtcdDirectory& directory) {
   return fmt::format("{:016x}", Checksum(HostName() + ":" + directory.path()));
@@ -92,7 +92,7 @@ Result<std::vector<EtcdMember>> TidyMembers(const EtcdClient& etcd, Member self,
       TRY(etcd.Remove(member.id));
     }
   }
-  return etcd.Members();  // at least as new as the record just read
+  return etcd.Members();  // listed again, so that the result is at least as new as the record just read
 }
 
 Status Enter(const EtcdDirectory& directory, Member self, uint64_t epoch, const EtcdClient& other,

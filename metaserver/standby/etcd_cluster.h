@@ -15,10 +15,11 @@ Status ExpectSupervisor(const EtcdDirectory& directory);
 // `first`, the first leadership record of an epoch. Returns that record with its revision.
 Result<Record> FoundEtcd(const EtcdDirectory& directory, const Record& first);
 
-// Takes one step towards making this metaserver's etcd a voting member of the cluster of `known`'s epoch. An etcd that
-// is new, of another epoch or without its data joins as a learner, replacing its old membership. Also removes the etcds
-// of metaservers that are no longer in the record. Returns OK if it has a vote, else the reason. kStale means that it
-// has data but does not work, though the others have a majority; with `replace` it then joins afresh.
+// Takes one step towards making this metaserver's etcd a voting member of the etcd cluster to which the leadership
+// record `known` belongs. An etcd that is new, from another cluster or without its data joins as a non-voting learner,
+// replacing its old membership. Also removes the etcds of metaservers that are no longer in the record. Returns OK if
+// the local etcd has a vote, else the reason. kStale means that it has data but does not work, though the others have a
+// majority; with `replace` it then joins afresh.
 Status TendEtcd(const EtcdDirectory& directory, Member self, const Record& known, bool replace = false);
 
 // Repairs etcd's leadership record if `found`, which was read after `known`, is older. That happens if a majority of

@@ -53,8 +53,8 @@ Status EtcdDirectory::Delete(const std::string& name) const {
   return RealFiles().SyncDirectory(path.substr(0, path.rfind('/')));
 }
 
-// Checks the files in the order in which shoal-etcd changes them, so that a concurrent step is not mistaken for lost
-// data.
+// Derives etcd's state from the files in its directory. Checks them in the order in which shoal-etcd changes them, so
+// that a concurrent change is not mistaken for lost data.
 EtcdDirectory::State EtcdDirectory::Look() const {
   if (Has(kOrderName)) return State::kOrdered;
   if (!Has(kConfigName)) return State::kNone;

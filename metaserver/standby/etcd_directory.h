@@ -29,8 +29,8 @@ class EtcdDirectory {
   enum class Socket { kPeer, kClient };
   static std::string SocketName(Socket kind, uint32_t member);
   static std::string Url(Socket kind, uint32_t member) { return "unix://" + SocketName(kind, member); }
-  // A socket's address, which fits in the 108 bytes of unix(7) however long the path is. Valid while `directory` is
-  // open.
+  // The address of a Unix socket in etcd's directory. It goes through /proc/self/fd, so it fits the 108 bytes of
+  // unix(7) however long the directory's path is. Valid while `directory` is open.
   struct SocketAddress {
     Descriptor directory;
     sockaddr_un address;

@@ -8,8 +8,8 @@
 namespace shoal::meta::standby {
 namespace {
 
-// Several threads are needed: the protocol asks again every half second, while an earlier request may still be waiting
-// for a dead member.
+// The number of threads that send requests to etcd. Several are needed: an unanswered request is repeated every half
+// second, while the earlier one may still be waiting for a dead member.
 constexpr int kAskers = 6;
 constexpr auto kAskTime = 1s;
 constexpr Duration kTendEvery = 2s, kTendAgain = 100ms;

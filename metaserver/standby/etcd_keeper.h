@@ -34,7 +34,8 @@ class EtcdKeeper {
   // Starts the periodic check of etcd when it is due. `enters`: this metaserver is ready for its etcd to get a vote.
   void Tick(const Record& known, bool enters);
 
-  // Empty while all is well: why the record can't be read, and why this member's etcd has no vote.
+  // Return why the leadership record can't be read from etcd, and why this metaserver's own etcd has no vote. Each is
+  // empty if there is no such problem.
   const std::string& record_problem() const { return record_problem_; }
   const std::string& own_problem() const { return own_problem_; }
 

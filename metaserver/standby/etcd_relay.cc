@@ -131,7 +131,8 @@ Task<void> EtcdRelay::Retire(std::shared_ptr<Gateway> gateway) {
   co_await gateway->channel.Stop();
 }
 
-// Errors are ignored, and the next Update tries again: shoal-etcd may not have made the directory yet.
+// Listens on the Unix socket through which the local etcd reaches the gateway's member. Errors are ignored, and the
+// next Update tries again: shoal-etcd may not have made the directory yet.
 void EtcdRelay::Listen(const std::shared_ptr<Gateway>& gateway, EtcdDirectory::Socket kind) {
   const auto at = directory_.AddressOf(kind, gateway->member);
   if (!at || (gateway->acceptors.contains(kind) && SocketFile(at->address.sun_path) == gateway->files[kind])) return;

@@ -20,7 +20,8 @@ class EtcdRelay {
   ~EtcdRelay();  // after Stop
   Task<void> Stop();
 
-  // Listens for exactly these members, and re-creates sockets that were deleted.
+  // Makes the relay listen on Unix sockets for exactly these members (except itself), re-creating any that were
+  // deleted.
   void Update(const std::map<Member, Contact>& members);
   // Returns a connection to the client socket of another member's etcd, without using the directory. If that etcd can't
   // be reached, the connection is closed. Any thread; the loop must run once more before this object is destroyed.

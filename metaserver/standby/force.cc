@@ -23,8 +23,8 @@ std::string Silent(const MemberView& chosen, const std::vector<MemberView>& view
   return names;
 }
 
-// Returns the objection that a metaserver may lack acknowledged changes. As primary it could hand out ids that are
-// already in use, so the advice is a backup and restore, which avoids that.
+// Returns the objection that the metaserver to be forced may lack acknowledged changes. As primary it could hand out
+// ids that are already in use, so the advice is to back it up and restore that, which avoids reusing ids.
 Objection MayLack(const std::string& name, const std::string& why) {
   return Objection(
       {ErrorCode::kStale, fmt::format("{} may lack changes that were acknowledged: {}", name, why)},

@@ -21,8 +21,8 @@ class LogFile {
  public:
   // Reads the log, or starts one in the existing directory `dir`. `state` is the last position applied to the database;
   // a log that ends before it restarts there. Without `state` the log is taken as it is. A tail damaged by a power cut
-  // is durably truncated, and damaged() is then true. Fails with kCorrupt if files are missing or damaged that a power
-  // cut can't have touched.
+  // is durably truncated, and damaged() is then true. Fails with kCorrupt if a file other than the last is damaged, or
+  // if the log goes beyond `state` without containing it.
   static Result<std::unique_ptr<LogFile>> Open(Files& files, std::string dir, std::optional<Position> state,
                                                uint64_t max_bytes = 64 << 20);
   // Renames the files of a log that Open has refused to log.N.damaged, so that the next Open begins a new one.

@@ -98,7 +98,8 @@ Status MemberDisk::OpenDatabase() {
                             "another metaserver serves, it is enough to {}",
                             options_.data_dir, HowToJoinAgain(options_.data_dir)));
   }
-  // Refuse a database from an unknown later epoch, because it would count as newer than all other metaservers' data.
+  // Refuse a database whose last term is from a later epoch (etcd cluster) than this metaserver knows, because it would
+  // count as newer than all other metaservers' data.
   if (EpochOf(database->last().term()) > EpochOf(std::max(member_.term(), member_.record().term())))
     return Fail(ErrorCode::kCorrupt,
                 options_.data_dir + "/db has changes of a term that this metaserver has never heard of");
@@ -292,8 +293,8 @@ void MemberDisk::Apply(const std::vector<Group>& groups) {
 
 void MemberDisk::Install(Position at, bool lacks, Callback done) {
   writer_.reset();
-  // An old database from another epoch may have changes that the forced primary lacked. It is kept, but not reported as
-  // a loss, since the operator who forced the takeover knows of it.
+  // If a takeover was forced since the old database was written (the epochs differ), that database may have changes
+  // that the forced primary lacked. It is kept, but not reported as a loss, since the operator knows of the risk.
   const bool forced = EpochOf(given_.term) != EpochOf(at.term), loses = database_ && !forced && (lacks || at < given_);
   const bool keep = !database_ || forced || loses;
   usable_ = false;

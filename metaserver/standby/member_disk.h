@@ -26,8 +26,8 @@ class MemberDisk {
     std::function<void(uint64_t term)> term_kept;
     std::function<void()> applied;             // more log entries have been applied to the database
     std::function<void(const Error&)> failed;  // nothing more can be written
-    // Reports damage in the database, and again if it becomes unusable. member().damage() is set too, unless there is
-    // no other metaserver to copy from.
+    // Reports damage in the database, and again if the database becomes unusable. The damage is also recorded in
+    // member().damage(), unless there is no other metaserver to copy the database from.
     std::function<void(const std::string& what)> damaged;
   };
 
@@ -60,8 +60,8 @@ class MemberDisk {
   // Saves the leadership record in the member file, for the next start.
   void KeepRecord(const Record& record);
 
-  // Applies to the database the committed entries that follow given(). Reports a failure instead if they use a feature
-  // that this version lacks.
+  // Applies committed log entries to the database. They must follow given(), the last position passed here. Reports a
+  // failure instead if they use a feature that this version lacks.
   void Apply(const std::vector<Group>& groups);
   Position given() const { return given_; }
   uint64_t applied_txn() const { return applied_txn_; }

@@ -27,8 +27,8 @@ pb::BackupSettings BackupSettingsOf(const MetaServerOptions& options);
 // Makes a metaserver without standbys the first member of a new group, and founds the etcd cluster.
 Status BecomeFirst(const MetaServerOptions& options, const RpcContext& context, const Whereabouts& where);
 
-// Makes the member `before` the primary and only in-sync member of a new epoch, with a new etcd cluster. The other
-// members rejoin it by themselves.
+// Forces this metaserver, whose member file is `before`, to be the primary and only in-sync member, and founds a new
+// etcd cluster for that. The other members rejoin it by themselves.
 Status BecomeOnly(const MetaServerOptions& options, pb::MemberFile before);
 
 // Makes an empty data directory a new standby: asks the primary, found through options.join, to add it to the group.

@@ -9,8 +9,9 @@
 namespace shoal::meta::standby {
 namespace {
 
-// How long such a primary stops serving to wait for a standby that is about to be in sync, and the least time between
-// two such waits. Clients wait meanwhile; afterwards the primary serves as well as it can.
+// How long a primary with a damaged database or a nearly full disk stops serving to wait for a standby to catch up and
+// take over, and the least time between two such waits. Clients wait meanwhile; if no standby is ready in time, the
+// primary serves again as well as it can.
 constexpr Duration kSuccessorTime = 10s, kBetweenWaits = 60s;
 
 }  // namespace
@@ -54,7 +55,7 @@ bool Node::GiveWay(const std::string& why) {
              (withholds_until_ == SteadyTime{} || Now() > withholds_until_ + kBetweenWaits)) {
     LogWarning("{} stops serving until a standby is in sync: {}", NameOf(self_), why);
     withholds_until_ = Now() + kSuccessorTime;
-    successor = self_;  // resign to nobody: only a new term can start a new Core
+    successor = self_;  // resign without a successor: serving can restart only in a new term
   } else {
     return false;
   }

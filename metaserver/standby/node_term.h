@@ -9,13 +9,14 @@
 
 namespace shoal::meta::standby {
 
-// Turns the Core's write batches into log entries and submits them for replication. While two entries are uncommitted,
-// further batches accumulate into the next entry. Owner: the node. On the loop.
+// Turns the primary's metadata write batches into log entries and submits them for replication. While two entries are
+// uncommitted, further batches accumulate into the next entry. Owner: the node. On the loop.
 class Node::Term final : public Primacy {
  public:
   explicit Term(Node& node);
 
-  // Submits pending changes and reports progress to the Core. Call it when the protocol or the database has advanced.
+  // Submits pending changes, and tells the listener which transactions are now applied and durable. Call it when the
+  // protocol or the database has advanced.
   void Advance();
   // Tells the Core that this metaserver is no longer the primary.
   void End();

@@ -68,8 +68,8 @@ void Protocol::Learn(const Record& record, BootTime now) {
     const bool won = tried && proposal_->term == record.term && record.primary == self_;
     proposal_.reset();  // the proposed swap has taken effect, or never will
     if (!won && !won_ && record.primary == self_ && record.term > started_term_) {
-      // Another member appointed this one as primary. It knows neither when the last primary was heard nor whether its
-      // own log is complete, so it assumes the worst of both.
+      // Another member appointed this one as primary. So assume that the last primary was heard just now and, if this
+      // is the only in-sync member, that its log may lack entries.
       heard_ = now;
       in_doubt_ |= record.in_sync.size() == 1;
     }
@@ -120,7 +120,8 @@ bool Protocol::Copied(uint64_t term, std::optional<Position> state, BootTime now
   if (term != term_) return false;
   copying_ = false;
   if (!state || (same_history_ && *state < committed_ && On(Rule::kNoOlderCopy))) return false;
-  if (std::exchange(damaged_, false)) ++run_;  // a new run number voids its acknowledgements beyond the copy
+  // A new process id, so that the primary forgets what this member acknowledged beyond the copy.
+  if (std::exchange(damaged_, false)) ++run_;
   in_doubt_ = true;
   told_.reset();
   log_ = GroupLog(*state);
@@ -243,7 +244,8 @@ void Protocol::Resign(Member successor, BootTime now) {
   now_ = now;
   if (!leads_) return;
   if (const auto peer = peers_.find(successor); peer != peers_.end()) {
-    Feed(successor, peer->second);  // sends the latest durable position, which becomes the record's floor
+    // Sends the latest synced position, which the successor records in etcd as the least that a primary must have.
+    Feed(successor, peer->second);
     Tell(successor, HandOver{});
   }
   if (!On(Rule::kResignFirst)) return;
@@ -286,8 +288,8 @@ void Protocol::WantDurable(Position at, BootTime now) {
 
 bool Protocol::Silent() const {
   if (DiskHangs()) return true;
-  // A primary without its lease alternates: silent long enough for another member to take over, then sending long
-  // enough to be heard again.
+  // A primary that has lost its lease alternates between sending nothing, long enough for another member to take over,
+  // and sending for as long, to regain the lease.
   const BootTime turn = settings_.silence + 2 * settings_.stagger, stuck = now_ - could_answer_ - settings_.lease;
   return leads_ && On(Rule::kStuck) && stuck > 0s && stuck % (2 * turn) < turn;
 }

@@ -80,11 +80,11 @@ enum class Rule {
   // The member with the longest log may be down. So the record in etcd holds a floor, a log position that all in-sync
   // members have synced, and no member with a shorter log takes over.
   kFloor,
-  // If a member's run number (which identifies its process) went back with its disk, the member switches to one above
-  // the number that the primary knows.
+  // A member's run number identifies its process, and rises at each start. If a rolled-back disk has made it lower than
+  // the one the primary knows, the member picks a higher one, as the primary would ignore its acknowledgements.
   kLaterRun,
-  // A member replaces its database by a copy from the same history only if the copy has all that the member has
-  // committed.
+  // A member replaces its database by a copy of the primary's only if the copy has all that the member has committed.
+  // This does not apply if their logs may have diverged.
   kNoOlderCopy,
 };
 
@@ -151,7 +151,7 @@ struct Append {
   // Set to the receiver's Ack::matched if the primary's log lacks that position. The receiver must then copy the
   // primary's database, and continue from there.
   std::optional<Position> unknown;
-  bool lacks = false;  // `unknown` is missing for another reason than trimming of old entries
+  bool lacks = false;  // the primary lacks position `unknown`, and not just because it trimmed old entries
   Position durable;    // synced up to here on all in-sync members
 };
 // A standby's answer to an Append: how much of the primary's log it has.
@@ -164,8 +164,8 @@ struct Ack {
   bool leaves = false;   // asks to be removed from the in-sync set: it is stopping or damaged
   bool damaged = false;  // its database is damaged, and it has to copy the primary's
 };
-// A member's log end, and whether it may have lost log entries. A member that may have asks the others for theirs
-// (`asks`) before it takes over.
+// Reports where a member's log ends, and whether it may have lost log entries. A member that may have lost some sets
+// `asks`, to get the same report from the others before it takes over.
 struct Standing {
   bool asks = false;
   bool in_doubt = false;

@@ -17,8 +17,9 @@ class StateDb;
 
 namespace shoal::meta::standby {
 
-// Runs on the primary during a database copy. Adds to the response `piece` the log entries from `from` up to the
-// position of its records. If they don't all fit, drops the records and marks it `behind`. See Primacy::AddLog.
+// Runs on the primary while a standby copies its database. Adds to the response `piece` the log entries from `from` up
+// to the position at which the response's database records were read. If those entries don't all fit, drops the records
+// and sets `behind`, so that the standby fetches the rest of the log first.
 Status ReadLog(const GroupLog& log, const pb::LogCursor& from, pb::MetaBackupReadResponse* piece);
 
 // Copies the primary's records, in key order, into a new database beside the standby's own (PrepareState). Copying
