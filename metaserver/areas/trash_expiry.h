@@ -29,7 +29,8 @@ class TrashExpiry {
 
   Task<Status> MakeSpace();
   // Deletes one batch of the oldest entries in the trash of `area` that were removed at or before `until_ns`, and adds
-  // them to `dropped`. Stops once `dropped` has reached `enough` in both names and bytes.
+  // their number and the estimated bytes freed to `dropped`. Stops once `dropped` has reached `enough` in both names
+  // and bytes.
   Task<Status> DropOldest(InodeId area, int64_t until_ns, Amount enough, Amount* dropped);
   bool MayGoOn() const;
 

@@ -43,7 +43,8 @@ class Backups {
   void Inherit(const pb::StandbyStatusResponse& standbys);
   void Fill(pb::BackupState* out) const;
   BackupMarks& marks() { return marks_; }
-  // Returns the time of the newest complete backup, or INT64_MAX if this metaserver makes no backups.
+  // Returns the time of the newest complete backup, 0 if there is none yet, or INT64_MAX if this metaserver makes no
+  // backups.
   const std::atomic<int64_t>& newest_ns() const { return newest_ns_; }
   // Returns `message` with the placeholder "BACKUP" replaced by the path of the newest backup, if there is one.
   std::string NameIn(std::string message) const;

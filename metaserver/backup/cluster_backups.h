@@ -80,7 +80,7 @@ class ClusterBackups : ChunkContext {
 
   bool running_ = false;
   uint64_t rounds_ = 0, seen_changes_ = 0;
-  size_t seen_removed_ = 0;  // the number of removed servers at the last check
+  size_t seen_removed_ = 0;  // the number of removed servers at the last Tick; a change triggers a backup
   SteadyTime next_;
   Duration retry_{};
   Status outcome_;         // the result of the last backup attempt

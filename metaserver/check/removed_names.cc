@@ -22,8 +22,8 @@ void CheckTrashState(CheckRun& run, const Key& key, const pb::InodeRecord& inode
   if (inode.trash().dormant() && inode.nlink() > 0) {
     run.Mendable("trash", key, "it has a name, but is marked as deleted", key,
                  CheckRun::Edit<pb::InodeRecord>([](auto& r) { r.mutable_trash()->set_dormant(false); }));
-    // The next problem gets no automatic fix, because that would delete a file that the trash should keep.
   } else if (inode.trash().dormant() && names == 0) {
+    // There is no automatic fix, because that would delete a file that the trash should keep.
     return run.Problem("trash", key, "it is kept for the trash, but has no name there", kNext);
   }
   if (inode.trash().names() == names) return;

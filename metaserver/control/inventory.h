@@ -31,8 +31,8 @@ class Reconciler;
 // differences reach the namespace thread and the InventoryJudge.
 //
 // A few servers are compared at a time, taking turns. A page is repeated if it fails or leaves a replica's state
-// unknown, and the inventory stays open until then. It is aborted only when the server's registration ends. Namespace
-// thread; owner: ChunkService.
+// unknown, and the inventory stays open until then. It ends early if the server's connection is lost or replaced, the
+// metaserver stops, or a new inventory is requested during the repeats. Namespace thread; owner: ChunkService.
 class Inventory : ChunkContext {
  public:
   Inventory(const ChunkContext& context, InventoryJudge& judge, BadReplicas& bad, Reconciler& reconciler);

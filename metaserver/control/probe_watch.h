@@ -13,15 +13,16 @@
 namespace shoal::meta {
 
 // Collects probe results for JudgeServers, which decides whether a running chunkserver is unusable, and stores the
-// verdicts in the registry. Each server is probed by a few others, and also by the metaserver if those are too few or
-// one of their probes fails. A server that sends no heartbeats is not judged: it is declared dead when its lease
-// expires. Namespace thread; owner: ServerOps. Nothing here is durable.
+// verdicts in the registry. Each server is probed by a few others, and also by the metaserver if too few of them reach
+// it. A server that sends no heartbeats is not judged: it is declared dead when its lease expires. Namespace thread;
+// owner: ServerOps. Nothing here is durable.
 class ProbeWatch : ChunkContext {
  public:
   ProbeWatch(const ChunkContext& context, RpcContext& rpc);
 
-  // Call after the registry has recorded the server's registration. A restarted process keeps only a verdict about its
-  // network, without a probation period.
+  // Starts watching a chunkserver; call after the registry has recorded its registration. If its process has restarted,
+  // a slow-disk verdict is dropped, and a network verdict ends as soon as probes succeed, without the usual probation
+  // period.
   void Registered(ServerId server, const pb::RegisterRequest& request, bool restarted);
   // Stores the probe results in a registered server's heartbeat, and puts its next probe targets in `response`.
   void Heartbeat(const pb::HeartbeatRequest& request, pb::HeartbeatResponse* response);
@@ -47,7 +48,7 @@ class ProbeWatch : ChunkContext {
     bool own_target = false;  // the metaserver probes it
     Probation probation;
     CrashLoop crashes;
-    uint32_t stream = 0;  // the last ProbeTarget.stream
+    uint32_t stream = 0;  // incremented to ask the probing servers for one long test transfer to this server
     BootTime stream_asked{0};
     // These fields are set at the start of each Judge call, and are valid only during it.
     ServerEntry* entry = nullptr;
