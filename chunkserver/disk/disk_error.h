@@ -8,8 +8,8 @@
 namespace shoal {
 
 // Returns the error to report for a failed disk call. A client would mistake a code such as kNotFound or kAccessDenied
-// for the final answer to its request, and not try other replicas. So such codes become kIo (the disk is at fault),
-// except that kExists becomes kCorrupt (only this replica is at fault).
+// for the final answer to its request, and not try other replicas. So kExists becomes kCorrupt (only this replica is at
+// fault), and the other such codes become kIo (the disk is at fault).
 inline Error DiskError(Error why) {
   const bool an_answer = why.code < ErrorCode::kIo && why.code != ErrorCode::kNoSpace &&
                          why.code != ErrorCode::kReadOnly && why.code != ErrorCode::kNotSupported;

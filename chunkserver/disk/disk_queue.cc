@@ -91,7 +91,8 @@ void DiskQueue::StartJobs() {
 }
 
 void DiskQueue::Run(DiskJob& job) {
-  // Time the job here: threads_ would also count the wait in Leave. Syncs are timed by syncs_.
+  // Time the job here, because a meter in threads_ would also count the time that this thread idles in Leave. Sync jobs
+  // are timed by their own pool, syncs_.
   DiskMeter* const meter = job.access == Access::kSync ? nullptr : meter_;
   const DiskMeter::Time began = meter ? meter->Begin() : job.entered;
   std::exchange(job.work, nullptr)();

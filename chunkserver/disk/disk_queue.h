@@ -49,7 +49,8 @@ class DiskQueue {
   Entrance ToSync(const Requester& who) { return {this, ChunkId(), Access::kSync, Priority::kClient, who}; }
   // Returns the thread pool that runs syncs. Work pushed to it directly bypasses the fair scheduling.
   WorkQueue& syncs() { return syncs_; }
-  // These three work like WorkQueue's methods of the same names, and ignore the sync threads.
+  // Finish runs the queued work and ends the threads. LongestRunning returns how long the oldest running request has
+  // run. overloaded returns whether the queue is over its limit. All three ignore syncs.
   void Finish() { threads_.Finish(); }
   Duration LongestRunning() { return threads_.LongestRunning(); }
   bool overloaded() const { return size_ >= limit_ + depth_; }

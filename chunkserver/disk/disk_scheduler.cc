@@ -35,14 +35,15 @@ namespace {
 constexpr size_t kWorkLane = 0, kSyncLane = 1;
 
 constexpr Duration kIdleAfter = 100ms;   // a client idle this long loses its unused share of disk time
-constexpr Duration kMostCredit = 250ms;  // limit on a client's unused share; makes up for another's long job
-// Limit, per slot, on how far a client's charged time may exceed its group's level. Otherwise a client whose job was
-// caught in a disk hang would starve afterwards.
+constexpr Duration kMostCredit = 250ms;  // most unused disk time that a client can save up while it waits
+// Limit, per concurrent job of the disk, on how far a client's charged time may run ahead of its peers'. Otherwise a
+// client whose job was caught in a disk hang would starve afterwards.
 constexpr Duration kMostDebt = 1s;
 constexpr Duration kLeastCost = 10us;  // minimum charge for a job
-// At depth 1, a client may use this much extra time before the next is served: switching costs a seek.
+// On a disk that runs one job at a time, the current client may get this far ahead in disk time before another is
+// served, because switching clients costs a seek.
 constexpr Duration kSlice = 60ms;
-constexpr Duration kWorthKeeping = 1ms;  // No slot is reserved for a client whose jobs usually take less than this.
+constexpr Duration kWorthKeeping = 1ms;  // the disk does not wait for a client whose jobs usually take less than this
 constexpr Duration kLongestKeeping = 20ms;
 constexpr Duration kRememberedFor = 1s;
 
@@ -209,9 +210,9 @@ bool DiskScheduler::End(const DiskJob& job, Time now) {
   return false;
 }
 
-// Returns whether to reserve the slot of a finished job for the same client. A client that sends one request at a time
-// has none waiting when its job ends, so without this it would only alternate with other clients, however long their
-// jobs are.
+// Returns whether to keep a finished job's slot (the right to run one job) free for the same client's next request. A
+// client that sends one request at a time has none waiting when its job ends. Without this it would get only one job
+// per job of another client, however long those take.
 bool DiskScheduler::ShouldKeepSlot(const DiskAccount& client) const {
   const bool wanted = running_[kWorkLane] == depth_ && all_->all_jobs() > client.all_jobs();
   const bool returns = client.usual_time >= kWorthKeeping && client.usual_pause <= client.usual_time / 3;

@@ -53,7 +53,7 @@ class DiskScheduler {
   };
   struct Background {
     DiskJob job;
-    uint64_t due;  // a value of started_
+    uint64_t due;  // the job gets priority over clients' jobs once started_ reaches this
   };
 
   void RunClocks(Time now);
@@ -68,7 +68,8 @@ class DiskScheduler {
   std::deque<Background> background_;
   uint64_t started_ = 0;             // reads and writes started so far, not counting background jobs
   std::array<size_t, 2> running_{};  // slots in use: [0] by reads, writes and a reservation, [1] by syncs
-  // Virtual clocks, [0] for reads and writes, [1] for syncs. A job costs what its clock advances while it runs.
+  // Virtual clocks, [0] for reads and writes, [1] for syncs. A job is charged the time by which its clock advances
+  // while the job runs.
   std::array<Duration, 2> clock_{};
   Time clocks_at_{}, forgot_at_{};
   DiskAccount* kept_for_ = nullptr;

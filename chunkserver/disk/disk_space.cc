@@ -113,7 +113,7 @@ uint64_t Disk::Available() const {
   return files > bytes / kChunkSize ? bytes : files * kChunkSize;
 }
 
-// mutex_ is held.
+// Adds to `report` what the disk lacks: inodes, descriptors or quota. Requires mutex_.
 void Disk::ReportShortage(pb::DiskReport* report) const {
   const int64_t inodes = std::max<int64_t>(0, free_inodes_.load());
   if (inodes < int64_t{kCountedInodes}) report->set_free_inodes(static_cast<uint64_t>(inodes));

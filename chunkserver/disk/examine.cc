@@ -36,8 +36,8 @@ bool SaySame(const DirectoryIdentity& a, const DirectoryIdentity& b) {
 }
 
 // Reads the directory's identity into `found`. The identity file has no checksum, but its copy in DIR/history has one.
-// If both are readable and differ, the copy wins only if DIR/history and DIR/run record the same run number; otherwise
-// DIR/history came from another directory.
+// If both are readable and differ, the copy wins only if DIR/history and DIR/run agree on the run number, which changes
+// after each unclean stop. Otherwise DIR/history is taken to come from another directory.
 Status FindIdentity(Files& files, const std::string& path, Examined* found) {
   const Result<std::optional<DirectoryIdentity>> read = ReadIdentity(files, path);
   const std::optional<HistoryHeader> history = ReadHistoryHeader(files, path);

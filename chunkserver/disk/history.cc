@@ -108,7 +108,7 @@ Status History::SetIdentity(const DirectoryIdentity& identity) {
   return {};
 }
 
-// writing_ is held.
+// Checks whether another program has deleted, damaged or replaced DIR/history. Requires writing_.
 History::Fate History::LookAtFile() {
   const std::shared_ptr<DiskFile> ours = file();
   if (!ours || !stored_) return Fate::kUntouched;
@@ -150,8 +150,8 @@ Status History::OpenFile() {
   return {};
 }
 
-// Writes and syncs `header`. Saves the list of possibly outdated replicas first, because the new header erases the
-// evidence against them. Requires writing_.
+// Writes and syncs `header`. Saves the list of possibly outdated replicas first, because after the new header is
+// written, a restart could not detect them again. Requires writing_.
 Status History::Write(HistoryHeader header, bool exact) {
   put_back_ |= LookAtFile() == Fate::kPutBack;
   const Result<bool> listed = suspects_.Save(files_, directory_, exact);

@@ -33,8 +33,8 @@ class History {
   // Reads DIR/history, and ignores it if it belongs to another server. Returns false if the file shows that the
   // previous process did not stop cleanly.
   bool Open(const DirectoryIdentity& identity);
-  // Sets the run number to store in DIR/history. `kept` says that the previous process maintained that file (older
-  // versions don't); without it, WasReplaced always returns false.
+  // Sets the run number (RunMark::run) to store in DIR/history. `kept` says that the previous process maintained that
+  // file, which older versions don't. If `kept` is false, WasReplaced always returns false.
   void SetRun(uint64_t run, bool kept);
   // Returns whether a file's `times` show that another program has changed it since the previous chunkserver process
   // began to use the directory.
@@ -62,13 +62,13 @@ class History {
 
   // ---- Tracking writes ----
 
-  // Touch records, for the metaserver, that a write is about to make a clean region of the chunk's replica dirty.
-  // Untouch takes that back if no region became dirty after all.
+  // Touch adds the chunk to the recently written chunks that are reported to the metaserver. Call it before a write to
+  // a region that is not yet flagged as being written. Untouch undoes that if the write flagged no region after all.
   void Touch(ChunkId chunk);
   void Untouch(ChunkId chunk);
-  // Call before changing a replica's checksum table. Until Wrote is called, the table is not required to match the last
-  // recorded write. Otherwise a kill in between would make the replica look outdated, and a recovery would prefer
-  // replicas that have lost data in a power cut.
+  // Call before changing a replica's checksum table. Until Wrote is called, the table then need not match the last
+  // write recorded in DIR/history. Otherwise a process killed in between would leave a replica that looks like an old
+  // copy, and a recovery would prefer other replicas, even ones that lost data in a power cut.
   void WillWrite(const Name& name, ChunkVersion version);
   // Records a write to an existing replica in DIR/history, without syncing the file.
   void Wrote(const Name& name, ChunkVersion version, LastWrite write);
@@ -135,7 +135,8 @@ class History {
   WitnessedMarks witnessed_;
   uint64_t disk_ = 0, mark_ = 0;  // the directory's id and write progress counter, as stored durably
   int64_t started_ns_ = 0;        // HistoryHeader::started_ns, as stored durably
-  // Chunks passed to Touch since the latest Advance began, and before it. The latter are cleared when it succeeds.
+  // Recently written chunks (see Touch): those since the latest Advance began, and those before it. The latter are
+  // cleared when Advance has saved the raised write progress counter.
   std::set<uint64_t> touched_, touched_before_;
   bool written_ = false, resumed_ = false, advancing_ = false;
   SteadyTime last_write_, last_advance_, last_resumed_;

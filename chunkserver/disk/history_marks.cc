@@ -7,11 +7,13 @@
 namespace shoal {
 namespace {
 
-// Taking a disk snapshot stalls writes briefly. So the first write after a pause of kWritePause raises the mark (the
-// write progress counter) at once, but at most once per kResumedEvery.
+// A pause in writes may mean that a disk snapshot was just taken. So the first write after a pause of kWritePause
+// raises the directory's write progress counter at once, which makes such a snapshot recognizable as old. This happens
+// at most once per kResumedEvery.
 constexpr Duration kWritePause = 30ms;
 constexpr Duration kResumedEvery = 250ms;
-constexpr size_t kMaxTouched = 512;  // chunks that Touch records per mark; reaching this raises the mark early
+// Most recently written chunks to list; a full list raises the progress counter early.
+constexpr size_t kMaxTouched = 512;
 
 uint64_t KeyOfReplica(const History::Name& name, ChunkVersion version) {
   const uint64_t whose[] = {name.first.value, name.second.value};

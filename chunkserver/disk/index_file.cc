@@ -14,7 +14,8 @@ namespace {
 constexpr std::string_view kIndexMagic = "SHOALIX1";
 constexpr size_t kLongestIndex = size_t{1} << 34;  // bytes
 
-// A file is indexed only this long after its last change, when the kernel has written back its unsynced state page.
+// A replica file is indexed only once it has been unchanged for this long. By then the kernel has written its unsynced
+// metadata to the disk.
 constexpr Duration kSettledAfter = 60s;
 constexpr Duration kSaveSoon = 60s, kSaveAnyway = 1h;
 // If fewer than 1 in this many replicas have changed, the index is saved after kSaveAnyway, not kSaveSoon.
@@ -63,8 +64,8 @@ bool IndexFile::WasChanged(const Name& name) const {
   return !times || times->changed_ns > opened_ns_;
 }
 
-// Returns whether the file's last change is old enough to index it. The minimum is one tick of the file system's clock,
-// which on some file systems counts whole seconds.
+// Returns whether the file's last change is old enough to index it: kSettledAfter, or at shutdown one tick of the file
+// system's clock. Some file systems count whole seconds.
 bool IndexFile::IsSettled(const FileTimes& times) const {
   const Duration tick = times.changed_ns % 1'000'000'000 == 0 ? Duration(2s) : Duration(20ms);
   const std::chrono::nanoseconds age(WallClock() - times.changed_ns);

@@ -25,7 +25,7 @@ struct IndexRecord {
   ChunkId chunk{};
   InstanceId instance{};
   int64_t modified_ns = 0, changed_ns = 0;
-  uint64_t dirty_in_run = 0;  // Run::server if the file has regions flagged as being written, else 0
+  uint64_t dirty_in_run = 0;  // if regions are flagged as being written, the current Run::server; else 0
   uint64_t bytes = 0;         // disk space allocated to the file
   ChunkVersion version{};
   uint32_t sequence = 0;

@@ -222,8 +222,8 @@ Result<bool> Pack::Clean(size_t* holes) {
     while (page < kPackPages && due[page] && garbage_[page]) ++page;
     if (page == first) continue;
     --*holes;
-    // Widen the hole to file system block boundaries, but not over other erased pages: their slots may not be durably
-    // erased yet.
+    // Widen the hole to file system block boundaries, but not over the pages of other erased replicas. Their erasure
+    // may not be synced yet, so a power cut could bring them back.
     const auto [from, to] = pages_.Widen(first, page, [this](uint32_t other) { return !damaged_ && !garbage_[other]; });
     Status punched = file->PunchHole(uint64_t{from} * kBlockSize, uint64_t{to - from} * kBlockSize);
     if (!punched && punched.error().code != ErrorCode::kNotSupported) return Fail(std::move(punched).error());

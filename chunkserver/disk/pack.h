@@ -54,7 +54,8 @@ class Pack {
 
   static bool IsGone(const Error& why) { return why.code == ErrorCode::kNotFound || why.code == ErrorCode::kCorrupt; }
 
-  // Allocates a slot and `blocks` pages for a replica. Returns nothing if the pack is full or closed, which is final.
+  // Allocates a slot and `blocks` pages for a replica. Returns nothing if the pack lacks room or no longer accepts
+  // replicas; all later calls then return nothing too.
   std::optional<PackPlace> Allocate(uint32_t blocks);
   bool IsLive(uint32_t slot) const { return live_[slot / kSlotsPerPage].load() >> slot % kSlotsPerPage & 1; }
   // Reads a slot, bypassing the page cache if `from_disk`. Returns kNotFound if the slot was erased, and kCorrupt if it
@@ -90,7 +91,7 @@ class Pack {
   const uint64_t number_;
   std::atomic<uint64_t> file_number_{0};                  // DiskFile::Number, once it was opened
   std::array<std::atomic<uint16_t>, kSlotPages> live_{};  // a bit for each slot; changed under mutex_
-  std::atomic<uint64_t> changes_{1};  // number of the latest write; all writes of earlier processes are number 1
+  std::atomic<uint64_t> changes_{1};  // change number of the latest write; 1 stands for all writes of earlier processes
   std::atomic<bool> growing_{false};  // whether the pack still accepts new replicas
 
   mutable std::mutex mutex_;  // guards what follows, and writes to the slots

@@ -86,8 +86,8 @@ Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, const std::string& clus
   return {};
 }
 
-// Extracts a replica's index data from its slot, which replaces the header of a replica file. A problem only clears
-// `sound`; it is reported later, when the replica's header is read.
+// Extracts a packed replica's index data from its slot, the record that serves as its header. A problem in the slot
+// only sets `sound` to false here; it is reported later, when the replica's header is read.
 Packs::Summary Packs::Summarize(uint16_t index, const Slot& slot, const std::string& cluster) const {
   const bool dirty = slot.dirty_regions != Slot().dirty_regions;
   const std::string_view whose(slot.cluster_uuid.data(), strnlen(slot.cluster_uuid.data(), slot.cluster_uuid.size()));
@@ -149,7 +149,7 @@ Status Packs::CheckName(const Name& name) {
   return entry ? entry->pack->CheckName() : Status();
 }
 
-// newest_mutex_ is held.
+// Creates a new pack file, and makes it the one that receives new replicas. Requires newest_mutex_.
 Status Packs::BeginPack() {
   if (!newest_ || !disk_.files().Exists(directory()).value_or(true)) {
     TRY(disk_.AllowPacks());
@@ -257,7 +257,8 @@ std::vector<uint64_t> Packs::Numbers() const {
   return numbers;
 }
 
-// Reads the members from the pack's slots. Only if that fails, scans the whole index, which is sorted by chunk.
+// Reads the list of the pack's replicas from the pack file. Only if that fails, scans the disk's whole index, which
+// can't be searched by pack.
 Pack::Members Packs::MembersOf(uint64_t number) {
   std::unique_lock lock(mutex_);
   const auto found = packs_.find(number);

@@ -95,7 +95,8 @@ class Packs {
   std::shared_ptr<DiskFile> newest_file_;
   mutable std::mutex mutex_;                         // guards what follows
   std::map<uint64_t, std::shared_ptr<Pack>> packs_;  // by number
-  // Packs that need cleaning, each with a counter by which Clean notices erasures made while it ran.
+  // Packs with space to free, each with a counter that rises with each erasure. Clean removes a pack from this map only
+  // if the counter has not changed while it ran.
   std::map<std::shared_ptr<Pack>, uint64_t> untidy_;
   std::deque<std::weak_ptr<Pack>> watched_;  // the packs that FindLost checks, round-robin
   std::shared_ptr<DiskFile> last_opened_;    // keeps the last used pack open, since the next Open is likely to need it

@@ -21,8 +21,8 @@ struct IndexEntry {
   ChunkVersion version{};  // zero: header not read, or unreadable (bad)
   uint32_t sequence = 0;   // sequence number of the replica's state page when the file was last closed
   uint64_t file = 0;       // the number of its pack; else DiskFile::Number, once it was opened
-  // The write ordering state (WriteOrder::Rest) saved from the last Replica object for this entry. An erasure-coded
-  // part is never written, so it stores its PartLabel in `numbering` and `fence` instead.
+  // The state that orders the replica's writes (WriteOrder::Rest), saved when its Replica object was freed. An
+  // erasure-coded part is never written, so it stores its PartLabel in `numbering` and `fence` instead.
   uint64_t numbering = 0, fence = 0, applied = 0;
   PackPlace place{};
   bool listed : 1 = false;    // the replica is in the store; false for a copy still being written to a pack
@@ -56,7 +56,8 @@ class ReplicaIndex {
  public:
   using Name = std::pair<ChunkId, InstanceId>;
 
-  // Returns the entry for `name`, even if its `listed` flag is false. The other read methods skip such entries.
+  // Returns the entry for `name`, even if the replica is not in the store yet (`listed` is false). Has, From and
+  // OfChunk skip such entries.
   std::optional<IndexEntry> Find(const Name& name) const;
   bool Has(const Name& name) const;
   // Returns up to `max` entries in order, starting at `from`.

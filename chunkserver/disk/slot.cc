@@ -47,7 +47,8 @@ void Slot::Give(uint64_t offset, Page& page) const {
     ReplicaHeader{ChunkId{chunk}, InstanceId{instance}, ChunkVersion{version}, cluster}.Encode(page);
   } else if (offset == StatePageOffset(sequence) || (offset < kTableOffset && sequence > 1)) {
     ReplicaState state = State();
-    // Emulate the older of the two state pages. Only its sequence number is ever used.
+    // A replica file has two state pages, written alternately. Emulate the older one by lowering the sequence number,
+    // which is the only field of it that is used.
     if (offset != StatePageOffset(sequence)) --state.sequence;
     state.Encode(page);
   } else if (offset == kTableOffset) {

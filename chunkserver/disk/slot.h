@@ -28,7 +28,7 @@ struct Slot {
   uint32_t sequence = 0;    // ReplicaState::sequence
   uint16_t first_page = 0;  // the page of the pack that holds the replica's block 0
   uint16_t blocks = 0;      // number of blocks allocated to the replica
-  uint32_t lost = 0;        // bit i is set if block i is in ReplicaState::lost
+  uint32_t lost = 0;        // bit i is set if no replica had a good copy of block i (ReplicaState::lost)
   Run run;
   std::array<uint8_t, kRegions / 8> dirty_regions{};
   std::array<char, 40> cluster_uuid{};

@@ -38,7 +38,8 @@ class Suspects {
   std::optional<Sign> Find(const Name& name) const;
   bool Has(const Name& name) const { return Find(name).has_value(); }
   bool empty() const { return size_.load(std::memory_order_relaxed) == 0; }
-  // Adds the replicas to the list. A replica that is already listed keeps the stronger of its two signs.
+  // Adds the replicas to the list, with `sign` as the evidence that they are outdated. A replica that is already listed
+  // keeps the stronger evidence.
   void Add(const std::vector<Name>& names, Sign sign = Sign::kContent);
   // Removes a replica from the list, after its recovery or deletion.
   void Remove(const Name& name);
@@ -67,7 +68,7 @@ class Suspects {
   std::map<Name, Sign> waiting_, unwanted_;
   Name last_;           // the last name that Next returned
   size_t saved_ = 0;    // names in the file
-  bool grown_ = false;  // an entry was added or strengthened since the last save
+  bool grown_ = false;  // an entry was added, or got stronger evidence, since the last save
 };
 
 }  // namespace shoal

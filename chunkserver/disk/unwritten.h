@@ -18,8 +18,8 @@ class Unwritten {
   static constexpr uint64_t kPerReplica = 16 << 20, kPerDisk = 128 << 20;
   static constexpr uint64_t kLeastPerRange = 256 << 10;  // minimum bytes counted per written range, to pay for its seek
 
-  // Counts a write of `bytes` in `ranges` ranges. If a limit is reached, returns a replica that the caller must flush,
-  // and resets that replica's count.
+  // Counts a write of `bytes` in `ranges` separate ranges. Returns a replica that the caller must flush, and resets its
+  // count: this one if it has reached kPerReplica, else the oldest if the total exceeds kPerDisk.
   std::optional<Name> Add(Name name, uint64_t bytes, size_t ranges);
 
  private:

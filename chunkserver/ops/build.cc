@@ -16,8 +16,8 @@ pb::BuildResponse BuiltWith(const std::vector<uint64_t>& table) {
   return response;
 }
 
-// Deletes a new copy whose BUILD request was abandoned. The metaserver will get no answer about it, and the list of
-// replicas for its next connection may already have been made.
+// Deletes a new replica or part whose BUILD request was abandoned. The metaserver might not learn of it otherwise: it
+// gets no answer, and the list of replicas to send at the next registration may already have been made.
 Task<void> Unpublish(EventLoop& loop, ReplicaStore& store, std::shared_ptr<Replica> copy) {
   Completion done(loop);
   store.Drop(copy, [done](const Status& dropped) { done.Set(dropped); });

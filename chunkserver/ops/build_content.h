@@ -9,8 +9,8 @@
 
 namespace shoal {
 
-// Produces the blocks of a new replica or erasure-coded part. If a source has the same part with the requested digest,
-// copies from it. Otherwise, and for its damaged blocks, derives them from the chunk's data, read from replicas or
+// Produces the blocks of a new replica or erasure-coded part. If a source server has the same part with the requested
+// digest, copies that part's intact blocks. Derives all other blocks from the chunk's data, read from replicas or
 // parts.
 //
 // Use only on `loop`. Calls of Make may overlap, and this object must outlive them. Errors: kCorrupt if all sources

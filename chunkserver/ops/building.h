@@ -53,8 +53,8 @@ class Building {
 
 // Returns the total size of the blocks that are not holes, given their checksum table entries.
 uint64_t BytesOfEntries(std::span<const uint64_t> entries);
-// Returns the value for BuildResponse.digest: the digest of `table`, or 0 if the checksums of some lost parity blocks
-// are unknown, since a later BUILD might recover those.
+// Returns the value for BuildResponse.digest: the digest of the checksum table `table`. Returns 0 if some parity blocks
+// could not be computed, since a later BUILD might compute them and so get another digest.
 uint64_t KnownDigestOf(std::span<const uint64_t> table);
 
 }  // namespace shoal

@@ -62,8 +62,7 @@ Task<Status> PublishCopy(EventLoop& loop, ReplicaStore& store, std::shared_ptr<R
     TRY_ASSIGN(packed, ReadIfPackable(store, *copy));
     if (packed) {
       // Delete the temporary file now: once the replica is in the store, a write that moves it out of its pack needs
-      // this path.
-      // Startup cleans up on failure.
+      // this path. If the unlink fails, the next startup deletes the file.
       (void)copy->disk.files().Unlink(copy->disk.TemporaryPath(copy->chunk, copy->instance));
       return {};
     }

@@ -23,13 +23,13 @@ void FillAnswer(Result<std::string> result, pb::OrdersResponse::Answer* answer) 
 
 }  // namespace
 
-// The answers that wait for the next response on one connection.
+// The answers to finished orders of the metaserver, kept for the next ORDERS response on the same connection.
 struct Service::Outbox {
   Outbox(EventLoop& loop, const std::shared_ptr<Connection>& to) : connection(to), changed(loop) {}
   std::weak_ptr<Connection> connection;
   pb::OrdersResponse answers;
-  size_t running = 0;  // orders, of any batch
-  uint64_t calls = 0;  // that have arrived
+  size_t running = 0;  // unfinished orders, from all batches on this connection
+  uint64_t calls = 0;  // ORDERS requests received on this connection
   WaitList changed;
 };
 

@@ -7,8 +7,8 @@
 namespace shoal {
 namespace {
 
-// Writes the replica's data into a pack. A restart ignores these blocks until the replica's slot (its metadata) is
-// written too. This and the next two functions run on a disk thread.
+// Writes the replica's data into a pack file. A restart ignores these blocks until the replica's slot (its metadata) is
+// written too. This, WritePackedSlot and AddPacked run on a disk thread.
 Result<std::unique_ptr<DiskFile>> WritePackedBlocks(Replica& copy, const Buffer& data) {
   Packs& packs = copy.disk.packs();
   TRY_ASSIGN(std::unique_ptr<DiskFile> file,

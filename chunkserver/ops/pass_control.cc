@@ -51,7 +51,8 @@ Status PassControl::Check(const Connection& client, ChunkId chunk, ChunkVersion 
 Status PassControl::CheckWrite(const Connection& client, const pb::WriteChunkRequest& request) const {
   const pb::ClientRights* rights = client.rights();
   if (!rights) return {};
-  // Only the first server of a chain may number a write, and only the metaserver may write without a session.
+  // Reject fields that a client may not choose: write numbers are assigned by the first server of the replication
+  // chain, and only the metaserver writes without a session.
   if (request.number() != 0 || request.numbering() != 0 || request.session() == 0)
     return Fail(ErrorCode::kAccessDenied, "a client's write goes to the first server of its chain");
   const std::shared_ptr<const Rules> now = rules();

@@ -20,7 +20,8 @@ class PassControl {
  public:
   explicit PassControl(const RpcContext& context) : context_(context) {}
 
-  // Installs the current epoch and the list of revoked keys, which the metaserver sends with each lease of this server.
+  // Installs the rules for checking capabilities, which come with the metaserver's answers to heartbeats: the current
+  // epoch (the ten-minute period by which capabilities expire) and the revoked client keys.
   void Hear(const pb::PassRules& rules);
 
   // Checks that the capability `pass` lets the client access this version of the chunk. `reads` demands the right to

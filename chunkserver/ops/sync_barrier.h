@@ -1,4 +1,4 @@
-// SyncBarrier: lets the orders of one batch share their syncs.
+// SyncBarrier: lets a batch of the metaserver's orders, such as copies of small replicas, share disk syncs.
 #pragma once
 
 #include <memory>

@@ -12,11 +12,13 @@ struct ReplicaSigns {
   bool overwritten = false;
   bool header_damaged = false;  // if so, a lower `sequence` may only mean that the newer state page is unreadable
   uint32_t sequence = 0;
-  uint32_t known_sequence = 0;   // the state's sequence number when the replica was last read
-  bool cleaning_undone = false;  // DIR/index saw the dirty flags cleared, which a power cut may have undone
-  // Set if the replica lacks the last write that DIR/history records: the state's sequence number at that write.
+  uint32_t known_sequence = 0;  // the file's sequence number when last read; a lower one now suggests an old copy
+  // The dirty flags were cleared when DIR/index was saved, but a power cut may have undone that, and lowered
+  // `sequence`.
+  bool cleaning_undone = false;
+  // Set if the replica lacks the last write that DIR/history records. Holds the file's sequence number at that write.
   std::optional<uint32_t> lacked{};
-  bool touched = false;  // the previous process told the metaserver of a write to a clean region
+  bool touched = false;  // the metaserver lists the chunk as written shortly before this server crashed
 };
 
 enum class ReplicaAge { kCurrent, kAllInDoubt, kSuspect };
@@ -36,9 +38,9 @@ constexpr ReplicaAge JudgeAge(const ReplicaSigns& s) {
 struct DirectorySigns {
   bool same_id = true;
   uint64_t mark = 0, known_mark = 0;
-  bool uncovered = false;  // it appears where the recorded directory's disk was mounted, and is not confirmed
-  // Another process than the recorded one used it last. Creating replicas does not raise `mark`, so an equal mark may
-  // hide that.
+  bool uncovered = false;  // its disk seems to be unmounted, and the operator has not confirmed its use
+  // The directory was last used by another process than the metaserver has on record. It may then lack replicas even if
+  // the write progress counters (`mark`) are equal, because creating a replica does not raise them.
   bool other_run = false;
   bool has_replicas = true;  // it holds replicas of this server
   bool crashed = false;      // its last process crashed, and it has not been checked since

@@ -51,7 +51,8 @@ Status ReplicaFile::MendPage(uint32_t p, std::vector<uint32_t>& doubtful, std::v
     TRY(ReadData(block * kBlockSize, data, Wait::kYes));
     if (BlockChecksum(data.data(), data.size()) != entry) doubtful.push_back(block);
   }
-  // A page that was ever synced is not blank, so stop expecting this one to exist.
+  // A blank page of the checksum table was never synced. Remove it from the pages known to be written, so that its
+  // blankness is not taken for damage.
   if (page.Blank()) known_pages_.fetch_and(~(1ull << p));
   if (page.Valid(PlaceOf(p))) return {};
   page.Seal(PlaceOf(p));
@@ -61,9 +62,9 @@ Status ReplicaFile::MendPage(uint32_t p, std::vector<uint32_t>& doubtful, std::v
   return {};
 }
 
-// Returns the blocks of dirty regions that don't match their checksums. Also durably clears blocks that the table shows
-// as free, since a power cut may have undone their hole punch. Otherwise another power cut, during a later write, could
-// expose their old bytes, and those would be accepted.
+// Returns the blocks that don't match their checksums, in the regions that were being written at a power cut. Also
+// durably zeroes blocks that the checksum table shows as free, since the power cut may have undone their hole punch.
+// Otherwise a second power cut, during a later write to them, could make their old bytes pass as data.
 Result<std::vector<uint32_t>> ReplicaFile::FindDoubtful() {
   TRY(CheckHeader(Wait::kYes));
   std::vector<uint32_t> doubtful, unwritten;
@@ -113,9 +114,10 @@ Status ReplicaFile::KeepLost(const std::vector<uint32_t>& blocks) {
   return file_->SyncWithTimes();
 }
 
-// Called before `write`, for the blocks that it covers and that are listed as lost. A lost block stays listed during
-// its first rewrite, because a power cut could leave the old content. If it matches its checksum by now, a client may
-// have synced it, so durably unlist it: a power cut during `write` must not make it lost again.
+// Call before `write`. Handles the blocks that it covers and that are listed as lost (good on no replica). Such a block
+// stays listed during its first rewrite, because a power cut could leave the damaged content. If it matches its
+// checksum by now, a client may have synced it. So durably unlist it, or a power cut during `write` would make it count
+// as lost again.
 Status ReplicaFile::ForgetLost(const WriteOperation& write) {
   std::vector<uint32_t> listed, good;
   {

@@ -26,7 +26,7 @@ struct HistoryHeader {
   std::array<char, 8> magic{'S', 'H', 'O', 'A', 'L', 'H', 'I', 'S'};
   uint32_t format = 1;
   uint8_t clean = 0;        // the process that wrote this stopped cleanly
-  uint8_t listed = 0;       // DIR/suspects names replicas
+  uint8_t listed = 0;       // DIR/suspects lists some possibly outdated replicas
   uint8_t all_suspect = 0;  // treat all replicas as possibly outdated, e.g. as DIR/suspects could not be written
   uint8_t unused = 0;
   uint64_t disk = 0;  // the directory's random id

@@ -14,9 +14,10 @@ class DiskProbe {
  public:
   explicit DiskProbe(Disk& disk) : disk_(disk) {}
 
-  // Starts a test write if one is due, at most two a second. Returns the duration of the last one, or of the running
-  // one if that is longer; 0 while none is needed. A disk that completes many requests is busy rather than slow, so its
-  // result is capped below a second unless the test write hangs.
+  // Starts a small synced test write, at most two a second, if the disk seems slow or `requested` is set. Returns the
+  // duration of the last test write, or of the running one if that is longer; 0 while none is needed. A disk that
+  // completes many requests is busy rather than slow, so its result is capped below a second unless the test write
+  // hangs.
   Duration Poll(bool requested);
 
  private:

@@ -27,8 +27,8 @@ class Marks {
   ~Marks();
 
   // Compares the data directories with the metaserver's records. Marks the replicas of an outdated directory as
-  // suspect, and fails a directory whose disk is not mounted. Returns kExists if no disk is mounted and the server
-  // would join as a new one. Call before each registration, and before using a lease that was held back.
+  // suspect, and fails a directory whose disk is not mounted. Returns kExists if all directories have failed and the
+  // server would join as a new one. Call before each registration, and before renewing a lease that is not valid.
   Task<Status> Compare(std::shared_ptr<Connection> connection, bool registered);
   // Reports write progress and possibly outdated replicas to the metaserver until the connection ends. Call after
   // registering. A busy directory's progress counter is raised once per `interval`.
@@ -41,7 +41,7 @@ class Marks {
   struct Directory {
     Disk* disk = nullptr;
     bool compared = false;     // this process has compared it with the metaserver's record
-    uint64_t accepted = 0;     // the id of the directory that was at its path before
+    uint64_t accepted = 0;     // the id in the metaserver's record of this path, once the mismatch has been handled
     History::Position told{};  // the last position that the metaserver has acknowledged
   };
   Task<void> Judge(Directory* directory, const pb::MarksResponse* response);
@@ -64,7 +64,7 @@ class Marks {
   std::vector<std::string> findings_;  // warnings for the operator that the metaserver has not acknowledged yet
   bool supported_ = false;
   bool stopping_ = false;
-  uint64_t keeper_ = 0;  // counts the calls of Keep: only the last one goes on
+  uint64_t keeper_ = 0;  // number of Keep calls so far; a Keep coroutine returns once a later one has started
   bool news_ = false;
   SteadyTime suspects_told_;
   std::shared_ptr<OneShot<bool>> nap_;
