@@ -54,7 +54,8 @@ Task<Status> Marks::Compare(std::shared_ptr<Connection> connection, bool registe
   supported_ = reply.has_value();
   if (!supported_) co_return Status();
   for (Directory& directory : directories_) {
-    // A failed disk's replicas can still be read, so check it once if it has any.
+    // Skip a failed disk only if it is empty or was compared already. Its replicas can still be read, so they must be
+    // checked once for being outdated.
     if (directory.disk->failed() && (directory.compared || directory.disk->replicas() == 0)) continue;
     co_await Judge(&directory, &reply->message);
   }

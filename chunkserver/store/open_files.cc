@@ -14,7 +14,8 @@ struct ClosingFile {
   std::unique_lock<std::shared_mutex> io;
 };
 
-// Clears the file's on-disk dirty flags before closing it. Doing that later would need another open and sync.
+// Clears the file's on-disk flags for regions being written, and then closes it. Clearing them later would need another
+// open and sync.
 void CleanAndClose(ClosingFile one) {
   if (!one.file->Clean()) return;
   Disk& disk = one.replica->disk;

@@ -8,8 +8,8 @@
 namespace shoal {
 
 // Closes replica files that have not been used recently. A file with unsynced writes stays open, so that its descriptor
-// receives any write-back error, and a sync of its disk is started; it is closed only when far too many files are open.
-// Owned by the ReplicaStore.
+// receives any write-back error, and a sync of its disk is started. Such a file is closed only once the bound is
+// exceeded by more than 512 files. Owned by the ReplicaStore.
 class OpenFiles {
  public:
   OpenFiles(size_t bound, Syncer& syncer) : bound_(bound), syncer_(syncer) {}

@@ -25,9 +25,9 @@ void ReplicaStore::ForgetAll(Disk& disk) {
   }
 }
 
-// Marks the chunk's replicas on `disk` as needing a recovery, since they may lack a write that was reported to the
-// metaserver. That costs little after an ordinary crash: such a replica needs one anyway, unless the write never
-// reached it.
+// Marks the chunk's replicas on `disk` as needing a recovery. The metaserver lists the chunk as written just before
+// this server crashed, so they may lack that write. This adds little work: a replica that the write did reach needs a
+// recovery after the crash anyway.
 void ReplicaStore::DoubtTouched(Disk& disk, ChunkId chunk) {
   for (const IndexEntry& entry : disk.index().OfChunk(chunk)) {
     const std::shared_ptr<Replica> replica = FindOn(disk, entry.name());

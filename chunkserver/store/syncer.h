@@ -16,8 +16,8 @@ class Syncer {
       : trust_(trust), metrics_(metrics), stopping_(stopping), open_(std::move(open)) {}
 
   // Makes all writes to the replica durable, and marks the replica bad if the file's sync fails. Returns kNotReady if
-  // it first needs a recovery. If `version` is set, returns kVersionMismatch if the replica has another: a recovery has
-  // then made it durable, but perhaps with other data than was written.
+  // the replica first needs a recovery. Returns kVersionMismatch if `version` is set and the replica has another: a
+  // recovery has then made it durable, but perhaps without the caller's writes.
   Status Sync(const Held& replica, ChunkVersion version = {});
   // Syncs the replica's directory entry. An error marks the replica bad, unless it is only a lack of resources.
   Status SyncName(const Held& replica);

@@ -23,7 +23,8 @@ void Weigh(Replica& replica, const ReplicaSigns& signs) {
   if (age == ReplicaAge::kAllInDoubt) replica.DoubtAll();
   if (age != ReplicaAge::kSuspect) return;
   History& history = replica.disk.history();
-  // Don't warn the operator if the evidence is `touched`: a crash just before a write leaves the same signs.
+  // Warn the operator only once, and not if the metaserver lists the chunk as recently written (`touched`): a crash
+  // just before that write would look the same as an old copy.
   const bool is_news = !replica.suspect() && !signs.touched;
   history.suspects().Add({replica.name()});
   if (!is_news) return;
@@ -122,12 +123,13 @@ Result<WriteEffect> Trust::Apply(const Held& replica, ReplicaFile& file, const W
     MarkDamaged(replica, applied.error());
     if (file.Mend(false).value_or(0) > 0) applied = file.Apply(job.write, disk.intent());
   }
-  // The write has made no region dirty after all.
+  // If the write flagged no region as being written after all, stop reporting the chunk as recently written.
   if (touches && file.dirty_regions().none()) history.Untouch(replica->chunk);
   if (!applied) return applied;
   // A newly created replica has no older copy, so its write needs no record.
   if (!created) history.Wrote(replica->name(), file.header().version, file.Trace(job.write, job.number));
-  // Ignore the result: the other replicas have this write. If this one is suspect, the next write triggers a recovery.
+  // Check whether another program has overwritten the file, but don't fail this write: the other replicas have it. If
+  // the replica may be outdated, the next write triggers a recovery.
   (void)CheckTrusted(replica, file);
   if (!file.TakeLostWritten()) return applied;
   const MutexLock lock(mutex_);

@@ -22,7 +22,7 @@ class Trust {
 
   Trust(ChunkMetrics& metrics, BadSink sink) : metrics_(metrics), sink_(std::move(sink)) {}
 
-  // ---- damage (see Standing) ----
+  // ---- Recording that a replica is bad (unusable) or has damaged blocks ----
 
   void MarkBad(const Held& replica, const Error& why) { Report(*replica, why, false); }
   // Marks the replica as having some damaged blocks. This is remembered across restarts.
@@ -36,8 +36,8 @@ class Trust {
 
   // ---- Detecting outdated copies of replicas. Call these on a disk thread, except CheckTrusted. ----
 
-  // Returns kNotReady if the replica may be an outdated copy, as known before or as `file` has noticed. An
-  // erasure-coded part has no older state, so if another program has changed it, marks it bad and returns kCorrupt.
+  // Returns kNotReady if the replica may be an outdated copy: it is already listed as one, or `file` has noticed that
+  // another program overwrote it. An overwritten erasure-coded part is instead marked bad, with kCorrupt.
   Status CheckTrusted(const Held& replica, const ReplicaFile& file);
   static void CheckOpened(Replica& replica, ReplicaFile& file);
   // Marks the replica as needing a recovery, because it may lack a write that the previous process made.
@@ -59,8 +59,8 @@ class Trust {
   // Returns up to `max` reports of replicas that are bad or need a recovery, and that `wanted` accepts. Continues
   // round-robin after the last report that the previous call examined.
   BadReports NextBadReports(size_t max, const std::function<bool(const pb::ReplicaReport&)>& wanted);
-  // Returns and clears the set of replicas in which lost blocks were overwritten. Reporting them again triggers a
-  // recovery, which finds out what damage remains.
+  // Returns and clears the set of damaged replicas in which a write has replaced blocks that were good on no replica.
+  // Reporting them to the metaserver again triggers a recovery, which finds out what damage remains.
   std::set<InstanceId> TakeReportsToRepeat();
   // Returns false if a write or sync of a replica on `disk` has failed. What that left on the disk must not be trusted
   // after the next startup either.

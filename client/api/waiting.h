@@ -32,7 +32,7 @@ class LongCall {
   LongCall(const LongCall&) = delete;
   LongCall& operator=(const LongCall&) = delete;
 
-  static void SetWatch(Watch watch);  // sets this thread's watch callback
+  static void SetWatch(Watch watch);  // sets the callback that decides whether this thread's calls keep waiting
   static bool IsWatched();
   static Duration UntilAsked();
   // Calls this thread's watch callback with the progress of `work`. Returns false if the call should be abandoned.

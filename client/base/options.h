@@ -19,7 +19,7 @@ struct ClientOptions {
   std::string name = "client";       // shown by `shoal status`: "mount:/mnt/x"
   std::string subdir;                // the engine's root: a directory of the file system ("" or "/": its root)
   Duration timeout = kMountTimeout;  // how long an operation waits for an absent metaserver or chunkservers
-  bool open_session = true;          // false: only ClusterStatus, ListServers, StatPath, Fsck and Scrub are used
+  bool open_session = true;          // false: only for ClusterStatus, ListServers, StatPath, Fsck and Scrub
   size_t write_memory = 64 << 20;    // limit on all unacknowledged write bytes; writers wait above it
   size_t gather_bytes = kMaxIo;      // a chunk's buffered writes are sent once they reach this size
   Duration gather_age = 1s;          // buffered writes are sent once they are this old
@@ -35,8 +35,9 @@ struct ClientOptions {
   // recover the chunk.
   Duration write_try = 2s;
   Duration avoid_server = 5s;  // a server that failed is not the first choice for this long
-  // Once an asynchronous operation (client/cache/early.h) has been unanswered for this long, the client starts no
-  // further ones, since the metaserver may be down. Ignored if the round trip to the metaserver is long.
+  // Once an operation that was reported to the program as done (client/cache/early.h) has been unanswered for this
+  // long, further operations wait for the metaserver, since it may be down. Ignored if the round trip to the metaserver
+  // is long.
   Duration early_patience = 20ms;
   std::string cluster{};  // the required cluster's UUID; empty: stay with the first cluster that answers
   // Number of threads, counting the event loop and those that process the data of large reads and writes; 0: chosen

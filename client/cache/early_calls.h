@@ -26,11 +26,12 @@ class EarlyCalls {
   EarlyCalls(Core& core, LeaseKeeper& leases) : core_(core), leases_(leases), reviewed_(core.loop) {}
 
   void OnLoss(std::function<void()> lost) { lost_ = std::move(lost); }
-  // Waits until each operation refused so far has either turned out to be done or been recorded as lost.
+  // Waits until each asynchronous operation that the metaserver has refused so far has either turned out to be done or
+  // been recorded as lost.
   Task<void> Reviewed();
   bool IsReviewing() const { return !reviews_.empty(); }
-  // Returns whether a change to the inode's attributes, or to a name in it, was lost since the last call for this
-  // inode.
+  // Returns whether a change to the inode's attributes, or to a name in it, was reported to the program as done and
+  // then failed. Returns true only once for such failures.
   bool TakeLoss(InodeId inode) { return !unheard_.empty() && unheard_.erase(inode) > 0; }
   static Status Loss() {
     return Fail(ErrorCode::kIo, "a change that was reported as done was refused later: see the log");
@@ -46,8 +47,8 @@ class EarlyCalls {
     core_.tasks.Spawn(TellOne<Response>(method, std::move(request), cred, std::move(foreseen), std::move(before)));
     core_.session.SendNow();
   }
-  // Stamps `request` as an asynchronous operation done at `now`. A caller that needs the answer uses Begin, Call and
-  // Session::SendNow instead of Tell.
+  // Stamps `request` as an operation that was reported to the program as done at `now`. A caller that needs the
+  // metaserver's answer uses Begin, Call and Session::SendNow instead of Tell.
   template <typename Request>
   void Begin(Request& request, int64_t now) {
     request.mutable_caller()->set_now_ns(now);
@@ -63,7 +64,8 @@ class EarlyCalls {
     Result<Response> response = co_await core_.session.Call<Response>(method, *request, *cred, CallKind::kEarly);
     if (response) {
       for (const pb::Attr* told : AttrsIn(&*response)) Compare(foreseen, *told);
-      // An older metaserver that has taken over chooses the inode number itself, which voids the prediction.
+      // After a failover to a metaserver of an older version, the symlink may get another inode number than this client
+      // chose. Then drop the cached predictions.
       if constexpr (std::is_same_v<Request, pb::SymlinkRequest>) {
         if (response->attr().inode() != request->inode())
           std::ranges::for_each(foreseen, [this](auto& a) { Forget(a); });
@@ -92,7 +94,8 @@ class EarlyCalls {
   void Failed(pb::Method method, const google::protobuf::MessageLite& request, const Cred& cred, const Error& error,
               bool leases_lost, const std::vector<Attr>& foreseen, const Attr* before);
   Task<void> Review();
-  // WasRenamed and ChangeAgain return whether the refused change has been made after all.
+  // For an operation that the metaserver has refused, WasRenamed checks whether it was executed earlier, and
+  // ChangeAgain resends it if that is safe. Both return whether the change is now in effect.
   Task<bool> WasRenamed(const Refusal& refusal);
   template <typename Request>
   Task<bool> ChangeAgain(const Refusal& refusal);

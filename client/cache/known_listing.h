@@ -8,8 +8,9 @@
 
 namespace shoal::client {
 
-// Returns the metaserver's answer to `request` from the cache, ignoring its limit on bytes, or nothing if the
-// metaserver must be asked. Only for a mount, where the kernel lets no name change while it lists a directory.
+// Builds from the cache the page that the metaserver would return for `request`, ignoring its limit on bytes. Returns
+// nothing if the metaserver must be asked. Use only in a mount, where the kernel blocks changes to a directory's names
+// while it lists them.
 std::optional<DirPage> ListKnown(Core& core, const Cred& cred, const pb::ReadDirRequest& request);
 
 }  // namespace shoal::client

@@ -1,4 +1,4 @@
-// Listings: the order in which files were listed.
+// Listings: remembers the order of the files in directory listings, for prefetching.
 #pragma once
 
 #include <span>
@@ -23,7 +23,7 @@ class Listings {
   struct Batch {
     uint64_t cookie = 0;    // the READ_DIR cookie at which the batch begins
     SteadyTime asked{};     // when MetadataPrefetcher last checked or requested these locations
-    bool complete = false;  // it has also asked to recall other clients' exclusive leases
+    bool complete = false;  // a request for this batch has asked to recall other clients' exclusive leases
   };
   // A file's position in the remembered listings. Valid until the next Add.
   struct Place {

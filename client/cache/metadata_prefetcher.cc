@@ -16,11 +16,11 @@ namespace {
 
 // Most entries and bytes in one prefetched page. That is 0.2 s on a 10 Mbit/s link.
 constexpr uint32_t kListed = 2000, kListedBytes = 256 << 10;
-// Listings prefetched after a walk's first step, and the most in flight at once.
+// Directory listings to prefetch when a program begins to walk a tree, and the most prefetches in flight at once.
 constexpr size_t kFirstWindow = 2, kUnderWay = 32;
 constexpr size_t kMaxUnread = 20'000;  // limit on prefetched entries that no program has read yet
-// Prefetching stops above this many leases. It exceeds the number that Engine::Forgotten keeps for inodes that the
-// kernel has used.
+// Prefetching of listings stops once the client has more leases than this. The limit is above the number of leases that
+// Engine::Forgotten retains after the kernel has dropped their inodes, so that those alone don't stop it.
 constexpr size_t kMaxLeases = 150'000;
 constexpr size_t kMaxBelow = 4096;
 constexpr size_t kMaxDirectories = 10'000;  // most directories whose lookups are counted; then the counts are reset
@@ -28,12 +28,14 @@ constexpr Duration kInARow = 2s;            // longest pause between two steps o
 constexpr size_t kMaxUnopened = 100'000;    // limit on unopened files with prefetched locations: some 60 MB
 constexpr size_t kLocatedBeyond = 64;       // files to locate after the one being read, across directories
 constexpr uint32_t kManyListed = 8;         // after this many lookups in a directory, expect the rest to follow
-// ListAll is used only if the directory has at most this many names per lookup so far, and this many in total.
+// Lookups trigger a listing of the whole directory only if it has at most kListedPerLookUp names per lookup so far, and
+// at most kMostListedAtOnce names.
 constexpr uint64_t kListedPerLookUp = 100, kMostListedAtOnce = 100'000;
 // Exclusive leases slow down other clients, so request them only after kManyRemovals removals in a row, which suggests
 // that a whole tree is being removed. Retry at least every kLongestPause removals.
 constexpr uint32_t kManyRemovals = 8, kLongestPause = 256;
-constexpr Duration kRemovalsInARow = 5s;  // generous, as most removals are asynchronous and not counted
+// Longest pause within a series of removals; generous, as most are asynchronous and not seen here.
+constexpr Duration kRemovalsInARow = 5s;
 constexpr size_t kAlone = 4096, kMaxSearched = 50'000;
 
 bool LacksAttr(const DirEntry& entry) { return !entry.attr.inode; }
@@ -191,7 +193,8 @@ bool MetadataPrefetcher::IsFull() const {
   return entries > kMaxUnread || core_.leases.held().size() > kMaxLeases;
 }
 
-// Discards the prefetched listings if the limits are reached. Called when a program wants one that was not prefetched.
+// If too many unread listings or leases have accumulated, discards the prefetched listings that have arrived, so that
+// prefetching can resume.
 void MetadataPrefetcher::MakeRoom() {
   if (IsFull()) std::erase_if(pages_, [](const auto& one) { return one.second->arrived; });
 }
@@ -210,8 +213,8 @@ void MetadataPrefetcher::Continue(const Cred& cred) {
   }
 }
 
-// Returns true only at power-of-two counts of lookups, so that listing backs off where it does not help, as when other
-// clients keep changing the directory.
+// Recommends listing the whole directory only at power-of-two counts of lookups in it. So listing backs off where it
+// does not help, as when other clients keep changing the directory.
 bool MetadataPrefetcher::LooksUp(const Cred& cred, InodeId directory) {
   if (!IsUseful()) LooksUpListed(cred, directory);
   if (!core_.leases.Find(directory) || core_.stopping) return false;
@@ -246,8 +249,8 @@ Task<void> MetadataPrefetcher::ListAll(const Cred& cred, InodeId directory) {
   removals_ = std::min(removals_, kManyRemovals - 1);
 }
 
-// Over a long round trip, prefetches a directory's first page at the second lookup in it, or at the first if the
-// directory appeared in an earlier listing.
+// Handles a lookup when the round trip to the metaserver is long. Prefetches the directory's first page at lookup 2, 4,
+// 8 and so on, or at once if the directory appeared in an earlier listing.
 void MetadataPrefetcher::LooksUpFar(const Cred& cred, InodeId directory, uint32_t count) {
   last_look_up_ = Core::Now();
   if (!GoesDown(directory) && (count < 2 || !std::has_single_bit(count))) return;
@@ -297,13 +300,14 @@ bool MetadataPrefetcher::LacksLocation(const Listings::Entry& entry) const {
   return !known || (known->size > 0 && known->size <= kWholeFileBytes && !core_.leases.HasLocations(entry.inode));
 }
 
-// Gets the locations by listing the file's batch of entries again. An older metaserver returns no locations, but still
-// recalls the leases.
+// Gets the data locations by repeating READ_DIR for the batch of entries that contains `file`. A metaserver of an older
+// version returns no locations, but still recalls other clients' exclusive leases on those files.
 bool MetadataPrefetcher::Locate(const Cred& cred, InodeId file) {
   if (!WantsLocations() || locating_ >= kUnderWay) return false;
   const Listings::Place place = listings_.Find(file);
   if (!place.entry) return false;
-  // A lease recall disturbs the writing client, so request it only if the file being read is one that it had leased.
+  // Recalling exclusive leases disturbs the client that has them. So ask for that only if `file` itself was listed
+  // while another client had its exclusive lease, and only once per batch.
   const bool recalls = place.entry->withheld && !place.batch->complete;
   const bool lately = place.batch->asked != SteadyTime() && Core::Now() - place.batch->asked < LeaseBook::kLocatedAhead;
   if (lately && !recalls) return false;
@@ -349,13 +353,14 @@ void MetadataPrefetcher::Removes(const Cred& cred, pb::Method method, InodeId di
   removals_ = in_a_row ? removals_ + 1 : 1;
   if (!in_a_row) emptied_ = {};
   if (method == pb::RMDIR) emptied_ = directory;
-  // If round trips are short, back off exponentially from searches for leases that have brought nothing.
+  // If round trips are short, try to acquire exclusive leases only at exponentially growing counts of removals, so that
+  // attempts that don't help become rare.
   const bool due = IsUseful() || std::has_single_bit(removals_) || removals_ % kLongestPause == 0;
   if (removals_ >= kManyRemovals && due && !taking_) core_.tasks.Spawn(TakeAlone(cred, directory));
 }
 
-// Returns the cached inodes in `directory` and in emptied_ on which this client has only a shared lease, breadth-first.
-// Descends only if directories are being removed or round trips are long.
+// Returns the cached inodes on which this client has only a shared lease, breadth-first from `directory` and from the
+// parent of the latest RMDIR (emptied_). Descends only if directories are being removed or round trips are long.
 std::vector<InodeId> MetadataPrefetcher::FindShared(InodeId directory) const {
   std::vector<InodeId> found, directories = {directory};
   if (emptied_ && emptied_ != directory) directories.push_back(emptied_);

@@ -35,7 +35,8 @@ class MetadataPrefetcher {
 
   // Returns one page of a directory: prefetched, from the cache, or by a READ_DIR request.
   Task<Result<DirPage>> Read(const Cred& cred, pb::ReadDirRequest request);
-  // Call before asking the metaserver for a name in `directory`. Returns true if the caller should run ListAll first.
+  // Call before asking the metaserver for a name in `directory`. Returns true if so many names were looked up there
+  // that the caller should first cache the whole directory with ListAll.
   bool LooksUp(const Cred& cred, InodeId directory);
   // Lists the whole directory into the cache. The program must wait for this, since its next change in the directory
   // would invalidate a page in flight.
@@ -94,13 +95,14 @@ class MetadataPrefetcher {
   WaitList arrived_;
   size_t under_way_ = 0;
   std::deque<InodeId> below_;  // subdirectories seen in listings, in the order in which to prefetch them
-  // A program counts as walking a tree until walks_until_. After each of its steps, window_ more directories are
-  // prefetched, twice as many as after the previous step; left_ of them are still to be requested.
+  // A program counts as walking a tree until walks_until_. Each time it enters another directory, window_ more
+  // directories are prefetched, and window_ doubles up to a limit. left_ of them are still to be requested.
   SteadyTime walks_until_{};
   size_t window_ = 0, left_ = 0;
   SteadyTime last_look_up_{};
   std::unordered_map<InodeId, LookUps> look_ups_;  // lookups sent to the metaserver, by directory
-  // The request for the last page that lacked some attributes, and the number of lookups in that directory since.
+  // The READ_DIR request for the last page whose entries lacked some attributes, and the number of lookups in that
+  // directory since. After several lookups, the page is fetched again with all attributes.
   pb::ReadDirRequest lacking_;
   uint32_t lacking_look_ups_ = 0;
 

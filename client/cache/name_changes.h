@@ -36,8 +36,8 @@ class NameChanges {
     std::multiset<std::pair<InodeId, std::string>>& names_;
     std::multiset<std::pair<InodeId, std::string>>::iterator entry_;
   };
-  // Updates the cached name and directory from the answer to a name change. The answer includes the directory's
-  // attributes, which saves a request. After an error, both count as unknown.
+  // Updates the cached name and directory from the metaserver's answer to a name change. The answer includes the
+  // directory's attributes, which saves a request. After an error, the cached name and directory count as unknown.
   template <typename Response>
   void Answered(const Result<Response>& response, InodeId directory, std::string_view name, const Request& request) {
     const bool sure = response && core_.AttrOf(response->directory(), request.since()).leased;
@@ -46,8 +46,8 @@ class NameChanges {
   void AnsweredRemoval(const Result<pb::UnlinkResponse>& response, InodeId directory, std::string_view name,
                        const Request& request);
 
-  // Marks a removal as in progress while the result lives. Meanwhile no open may succeed without asking the metaserver,
-  // since the file may be gone.
+  // Records that a file removal is in progress, until the returned object is destroyed. Meanwhile no open may succeed
+  // without asking the metaserver, since the file may be gone.
   UnderWay::Mark BeginRemoval() { return UnderWay::Mark(removals_); }
   bool HasRemovals() const { return removals_.any(); }
 

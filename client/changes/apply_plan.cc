@@ -82,9 +82,11 @@ class PlanApplier {
   std::vector<std::vector<Directory*>> levels_;  // the plan's directories, by depth
   std::unordered_set<const Directory*> touched_, unlocked_;
   std::unordered_set<InodeId> needed_;  // files that keep their present names until the wanted names exist
-  // New directories with a quota or the like. They get all their files back, even if those exceed the quota.
+  // Newly created directories that have a quota, a trash or similar settings. They get all their files back, even if
+  // those exceed the quota.
   std::unordered_set<InodeId> made_areas_;
-  // Temporary names: aside_ for the inode that had a name and was moved away, beside_ for the inode that will get it.
+  // Temporary names, by the name being changed: aside_ is where its present inode was moved, and beside_ is where its
+  // future inode waits to be renamed into place.
   std::unordered_map<const Name*, std::string> aside_, beside_;
   std::unordered_map<InodeId, ptrdiff_t> quotas_over_;  // for each directory, the number of quotas that apply to it
 };
@@ -173,7 +175,8 @@ Task<Status> PlanApplier::Unlock(Directory& directory) {
   const bool locked = touched_.contains(&directory) && shared_.cred.uid != 0 && directory.to.uid == shared_.cred.uid &&
                       (directory.to.mode & S_IRWXU) != S_IRWXU;
   if (!locked && !directory.differs) co_return Status{};
-  // Cleared for now, so that a failed check leaves its attributes alone.
+  // Clear `differs` until the check has passed, so that later steps don't set the attributes of a directory that
+  // somebody else has changed.
   const InodeDiff differs = std::exchange(directory.differs, {});
   CO_TRY_ASSIGN(const Attr now, co_await engine_.GetAttr(shared_.cred, directory.live));
   CO_TRY(co_await originals_.CheckUnchanged(directory.to, now));
@@ -206,7 +209,7 @@ Task<Status> PlanApplier::RemoveEmptied() {
 // Sets a directory's wanted attributes before it gets its files, so that a private directory never exposes them.
 Task<Status> PlanApplier::Protect(Directory& directory) {
   if (!directory.differs || !touched_.contains(&directory)) co_return Status{};
-  // Cleared for now, so that a failure is not retried and reported twice.
+  // Clear `differs` until Set has succeeded, so that a later step does not retry a failure and report it twice.
   const InodeDiff differs = std::exchange(directory.differs, {});
   CO_TRY(co_await attributes_.Set(directory.from, directory.live, false));
   directory.differs = differs;
@@ -265,8 +268,8 @@ Task<Status> PlanApplier::LinkKept(File& file) {
   co_return Status{};
 }
 
-// Puts first the file's name that lies under the most quotas, so that the file is created there. A hard link may lead
-// out of a quota, but not into one.
+// Moves to the front of file.names the name that lies under the most quotas, so that the file is created there. Its
+// other names can then be linked: a file under a quota may get a hard link outside it, but not the reverse.
 Task<Status> PlanApplier::OrderNames(File& file) {
   if (file.kept || file.names.size() < 2) co_return Status{};
   const auto has_quota = [](const pb::AreaInfo& area) { return area.record().has_quota(); };
@@ -314,8 +317,8 @@ Task<Status> PlanApplier::PlaceFileAs(const client::Cred& maker, File& file) {
   co_return Status{};
 }
 
-// Places a file that exceeded a quota. If the quota has room for the new version once the present one is gone, exceeds
-// the quota until then.
+// Retries creating a file that failed for lack of quota. If the new version would fit once the present one is gone,
+// creates it with permission to exceed the quota temporarily.
 Task<Status> PlanApplier::PlaceWithinQuota(File& file) {
   const Name& first = plan_.names[file.names[0]];
   Name* const renamed =
@@ -370,7 +373,8 @@ Task<Status> PlanApplier::Repair(File& file) {
   co_return co_await attributes_.Set(then, file.kept, then.mtime_ns != now.mtime_ns);
 }
 
-// Undoes the temporary names of `name`, which are left only after a failure.
+// Cleans up the temporary names that a failure has left for `name`: renames the inode that was moved aside back, and
+// unlinks the unused replacement.
 Task<Status> PlanApplier::DropTemporaryNames(Name& name) {
   const InodeId parent = ParentOf(name);
   if (aside_.contains(&name))

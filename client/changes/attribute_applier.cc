@@ -13,8 +13,8 @@ Task<Status> AttributeApplier::Set(const client::Attr& original, InodeId live, b
   client::Attributes wanted{.attr = original};
   CO_TRY_ASSIGN(wanted.xattrs, co_await originals_.XattrsOf(original));
   CO_TRY_ASSIGN(const client::Attributes now, co_await AttributesOfCopy(shared_, live));
-  // A reverted directory keeps its present bucket and volume settings. A newly created one does so only if a user chose
-  // them, since an S3 gateway may just have marked it as a bucket with defaults.
+  // When a directory is reverted, keep its present settings as an S3 bucket or a volume. If the revert itself created
+  // the directory, keep them only if a user chose them: an S3 gateway may just have given it default settings.
   const auto is_chosen = [](const auto& xattr) { return IsChosenSetting(xattr.first, xattr.second); };
   if (options_.reverts && S_ISDIR(original.mode) && (!made || std::ranges::any_of(now.xattrs, is_chosen)))
     KeepServiceRecords(now.xattrs, wanted.xattrs);

@@ -10,7 +10,7 @@
 namespace shoal::api_internal {
 
 // Runs attempts that check a file and then remove or replace one of its names, on condition that the file is still
-// unchanged (Engine::Unlink). The caller's own work on the file's other names also breaks that condition, so attempts
+// unchanged (Engine::Unlink). The caller's own work on the file's other hard links also counts as a change, so attempts
 // on one file are serialized, and retried after kStale. Each API call has its own instance.
 class CheckedRemovals {
  public:

@@ -23,7 +23,7 @@ struct Difference {
 // The inodes that may differ between two states of a tree (see ListChangesResponse).
 struct ChangedInodes {
   std::unordered_set<InodeId> inodes;  // the metaserver's inode numbers
-  bool anywhere = false;               // `inodes` may lack some of their parents, so search all directories
+  bool anywhere = false;  // `inodes` may omit directories above the changed ones, so search all directories
 };
 // Returns the inodes that changed below the live `directory` between snapshots `from` and `to`; `to` = 0 means now.
 // Call on the event loop. Returns the engine's errors, or kCancelled if `work` is abandoned.

@@ -24,7 +24,7 @@ struct TreePlan {
     std::string name;
     InodeId from_inode, to_inode;                         // the metaserver's inode numbers
     size_t from_directory = kNone, to_directory = kNone;  // indexes in `directories`, if that side is a directory
-    size_t file = kNone;  // index in `files`, if `from` is no directory and the name does not stay
+    size_t file = kNone;  // index in `files`, if the name is to be given to a non-directory
     bool above_top = false;
     bool stays = false;  // the name is left as it is
     bool conflict = false;
@@ -35,10 +35,11 @@ struct TreePlan {
   struct File {
     std::vector<size_t> names;
     InodeId kept;  // the live inode that gets these names; if zero, a new one is created
-    // Within one cluster, the file's own inode number. That inode keeps its present names until `names` have been made.
+    // If the wanted state is from the same cluster, the file's inode number. That inode's present names are removed
+    // only after `names` have been made.
     InodeId original;
     size_t present_as = kNone;  // index of a name that the inode has in the live tree
-    bool repair = false;        // the attributes of `kept` are reverted in place
+    bool repair = false;        // the live inode `kept` gets its wanted attributes in place
     // `kept` has other hard links that stay, so it can't be replaced by a new inode.
     bool has_more_names = false;
   };

@@ -94,8 +94,9 @@ func (c *call) lock(id volume.ID, kind int) error {
 	return nil
 }
 
-// sync makes the call's changes survive a power cut, by syncing a lock file. That is enough because the metaserver has
-// a single log, and clones sync their own data. FS.Sync would wait for every chunkserver.
+// sync makes the call's changes survive a power cut, by syncing one of its lock files. That flushes the metaserver's
+// single log, and so all earlier metadata changes; clones sync their own data. FS.Sync would instead wait for every
+// chunkserver.
 func (c *call) sync() error {
 	if len(c.locks) == 0 { // a call without locks has changed nothing
 		return nil

@@ -129,7 +129,8 @@ func (c *call) build(o order, found state) (int64, error) {
 	if o.Parameters.MaxFiles > 0 {
 		maxFiles = o.Parameters.MaxFiles + ownFiles
 	}
-	// A controller that has lost its lock may still be filling a directory, so each attempt has its own.
+	// Fill a directory with a random name, because an earlier controller that has lost its lock may still be filling
+	// the one of its own attempt.
 	unfinished := o.id.Home() + "/unfinished-" + rand.Text()
 	marker := unfinished + ".marker"
 	// Set the quota after copying the files, because the source may exceed it.
@@ -152,8 +153,8 @@ func (c *call) makeHome(o order, found state) error {
 			func() error { return c.writeRecord(o.id.Home(), o.record) },
 		)
 	}
-	// Create it in the final parent, to inherit that directory's number of copies. Mode 0700 keeps out the users of
-	// other mounts.
+	// Create the directory under a temporary name in its final parent, so that it inherits the parent's number of
+	// copies. Mode 0700 keeps out the users of other mounts.
 	unnamed := path.Join(o.id.Directory, ".shoal-csi-"+o.id.Name)
 	return c.steps(
 		func() error { return c.files.MkdirAll(unnamed, 0o700) },

@@ -64,8 +64,8 @@ func (c *call) inspect(id volume.ID) (state, record, error) {
 	if stored.Name != id.Name {
 		return foreign, stored, nil
 	}
-	// Make both attributes match. An older driver wrote no backup attribute, copying onto the directory replaces the
-	// backup, and restoring from an archive brings only the backup.
+	// Make the volume's record attribute and its backup attribute equal. They can differ because an older driver wrote
+	// no backup, copying onto the directory replaces the backup, and restoring from an archive brings only the backup.
 	for _, name := range []string{recordAttribute, backupAttribute} {
 		if has, _ := c.files.Getxattr(id.Home(), name); !bytes.Equal(has, text) {
 			c.files.Setxattr(id.Home(), name, text, 0) // on failure, the next call tries again

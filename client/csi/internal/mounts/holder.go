@@ -54,7 +54,8 @@ func NewHolder(state State, peer string) *Holder {
 	return h
 }
 
-// Hold fetches a mount's descriptors unless it has them. True means that the mount is alive; false proves nothing.
+// Hold fetches a mount's descriptors unless it has them, and reports whether it now has those of a live FUSE
+// connection. After false, the mount may still be alive.
 func (h *Holder) Hold(m Mount) bool {
 	if h.keep(m, nil) {
 		return true

@@ -1,8 +1,8 @@
 // Package mounts is what the node plugin and the supervisor share: a directory with the node's mounts, the messages
-// between them, and copies of the mounts' descriptors. Neighbouring versions of the two must work together.
+// between them, and copies of the mounts' descriptors. Consecutive versions of the two programs must work together.
 //
-// Any access to a mount may block for minutes, so this package makes none. It never removes a directory with its
-// contents either, since those could be the files of a cluster.
+// Any access to the files in a mount may block for minutes, so this package makes none. It never removes a directory
+// recursively either, since its contents could be the files of a cluster.
 package mounts
 
 import (

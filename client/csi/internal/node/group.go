@@ -40,7 +40,7 @@ func giveToGroup(root int, name string, group int) error {
 	if err := top.giveTo(group); !isRefusal(err) || !top.belongsTo(group) {
 		return err
 	}
-	return nil // the key may not set the ACL, but the group can write to the volume
+	return nil // the driver's key may not set the default ACL, but the group can already write here
 }
 
 // isRefusal reports whether err means that a file is immutable, or that the driver's key may not change it.

@@ -41,8 +41,8 @@ func newPool(state mounts.State, holder *mounts.Holder) *pool {
 
 // acquire returns a running mount, which stays until it is released and has no bind mounts.
 func (p *pool) acquire(ctx context.Context, given secret.Secret, options string) (m mounts.Mount, release func(), err error) {
-	// Test the key even if the mount exists. If a lookup failed in the mount instead, the kernel would unmount what
-	// other pods have mounted below that name.
+	// Test the key on a separate connection, even if the mount exists. If a bad key made a lookup fail inside the
+	// shared mount, the kernel would unmount other pods' bind mounts below that name.
 	root, err := given.Try(ctx)
 	if err != nil {
 		return "", nil, err
@@ -110,7 +110,8 @@ func (p *pool) release(m mounts.Mount) {
 	p.sweep()
 }
 
-// start asks the supervisor to start m. It asks even if m exists, since using a mount without a supervisor could block.
+// start asks the supervisor to start m. It asks even if m is already mounted, since accessing a mount whose process has
+// died could block unless a supervisor restarts it.
 func (p *pool) start(ctx context.Context, m mounts.Mount) error {
 	for begun := time.Now(); ; time.Sleep(retryInterval) {
 		_, err := mounts.Ask(ctx, p.state.SupervisorSocket(), mounts.Start, m.ID())

@@ -49,7 +49,7 @@ func (p *pool) renew(ctx context.Context, m mounts.Mount, key secret.Key) error 
 func (p *pool) replaceKey(m mounts.Mount, old, key secret.Key) error {
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
-	// A call for another volume has already replaced the key.
+	// Do nothing if a call for another volume has already replaced the key.
 	if present, err := m.Key(); err != nil || present != old {
 		return err
 	}
