@@ -70,6 +70,13 @@ void CreditLedger::Register() {
   });
 }
 
+void CreditLedger::Start() {
+  if (areas_.quotas().empty()) return;
+  for (const auto& [id, session] : sessions_.all()) {
+    if (!session->resumed) credit_[kAnyAccount][id] = {kCreditBytes, kCreditFiles};
+  }
+}
+
 // ---- limits ----
 
 Result<CreditLedger::Amount> CreditLedger::Unpromised(View& view, const Account& account) const {

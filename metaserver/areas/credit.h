@@ -27,6 +27,9 @@ class CreditLedger {
   CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients, const AreaTable& areas,
                Mode& mode, Metrics& metrics);
   void Register();
+  // Call once the sessions and quotas are loaded. The credit that clients held before a restart is unknown, so this
+  // reserves the usual maximum for each of them, until it has reconnected and returned its credit or its session ends.
+  void Start();
 
   // Checks an operation's usage `changes` against the quotas. Refuses the operation if it exceeds a limit, unless the
   // client has covered it with a share of the quota that was granted in advance (credit). Runs at the end of every
