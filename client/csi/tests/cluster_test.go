@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	mib      = 1 << 20
+	mib     = 1 << 20
 	timeout = time.Minute
 )
 

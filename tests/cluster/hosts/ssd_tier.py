@@ -34,7 +34,7 @@ def classes_of(trio: Trio, name: str) -> set[str]:
 def fullest_ssd(trio: Trio) -> float:
     """As the metaserver knows it."""
     disks = [one["disks"][0] for one in trio.ask("servers")["servers"] if one["class"] == "ssd"]
-    return 1 - min(disk["free_bytes"] for disk in disks) / (SSD_MIB * MIB)
+    return 1 - min(int(disk["free_bytes"]) for disk in disks) / (SSD_MIB * MIB)
 
 
 def says_full(trio: Trio) -> bool:

@@ -11,7 +11,7 @@ from cluster import await_well, step
 from hosts import HERE, SPACE, Host, Network
 
 sys.path.append(str(HERE.parents[1] / "bench"))
-import slow_disk  # noqa: E402
+import slow_disk as slow_disk  # noqa: E402  # for the tests that import this module, too
 
 MIB = 1 << 20
 PORTS = {"hdd": 7610, "ssd": 7612}
@@ -82,5 +82,10 @@ def three_machines(programs: pathlib.Path, disk: slow_disk.Model, disk_mib: int,
     program = slow_disk.compile_into(SPACE)
     with contextlib.ExitStack() as undo:
         disks = [undo.enter_context(slow_disk.mounted(program, disk, SPACE / f"disk{n}", disk_mib)) for n in (1, 2, 3)]
-        undo.callback(lambda: [host.destroy() for host in list(network.hosts.values())])  # they hold the disks
+
+        @undo.callback
+        def destroy_hosts() -> None:
+            for host in list(network.hosts.values()):  # they hold the disks
+                host.destroy()
+
         yield Trio(network, programs, disks, ssd_mib)

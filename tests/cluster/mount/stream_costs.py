@@ -13,7 +13,7 @@ SIZE = 32  # MiB
 def sends_per_mib(site: Site, work: Callable[[], object]) -> float:
     """Only sends of at least a full record count, so heartbeats and acknowledgements don't."""
     trace, pids = site.top / "trace", [site.pid(server) for server in site.chunkservers]
-    command = ["strace", "-f", "-s0", "-o", trace, "-e", "trace=sendto", *(f"-p{pid}" for pid in pids)]
+    command = ["strace", "-f", "-s0", "-o", str(trace), "-e", "trace=sendto", *(f"-p{pid}" for pid in pids)]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as tracer:
         assert tracer.stderr and all("attached" in tracer.stderr.readline() for _ in pids)
         try:
