@@ -27,8 +27,9 @@ class Trust {
   void MarkBad(const Held& replica, const Error& why) { Report(*replica, why, false); }
   // Marks the replica as having some damaged blocks. This is remembered across restarts.
   void MarkDamaged(const Held& replica, const Error& why) { Report(*replica, why, true); }
-  // Handles an error from reading or changing the replica: kCorrupt marks it damaged, and most others mark it bad. A
-  // lack of resources, or a read-only disk with nothing unsynced, is recorded against the disk only.
+  // Handles an error from reading or changing the replica. After kCorrupt, the replica is marked as having damaged
+  // blocks. After most other errors, the whole replica is marked as bad. A lack of resources, or a read-only disk with
+  // nothing unsynced, is recorded against the disk only.
   void Judge(const Held& replica, const Error& why);
   // Tries to repair the file's header and checksum table after a kCorrupt error. Returns whether it repaired anything.
   // Call on a disk thread, without holding Replica::io.

@@ -44,8 +44,8 @@ InodeId SnapshotNumbers::NumberOf(View view, InodeId real) {
   if (large_.size() < 4 * kMaxPrefixes) return {};
   const Meaning meaning{view, static_cast<uint32_t>(real.value >> 32)};
   const auto is_given = [this](uint64_t prefix) { return meanings_.contains(static_cast<uint32_t>(prefix)); };
-  // Choose the number's upper 32 bits (the prefix). Check first whether one is already assigned in the range `large_`:
-  // this mount may have been taken over from an older version, which used only that range.
+  // Choose the inode number's upper 32 bits (the prefix) for `meaning`. First look for a prefix that it already has in
+  // the range `large_`: an older release of this program may have served the mount before, and used only that range.
   uint64_t prefix = Probe(large_, meaning);
   if (!is_given(prefix) && small_.size() > 0) {
     const uint64_t small = Probe(small_, meaning);

@@ -125,7 +125,8 @@ class FileLease {
   uint64_t reads_answered_ = 0, kept_below_ = 0;
   // Change counter that the file must still have for buffered data to be stored; 0: no check.
   Journaled<uint64_t> expected_change_;
-  // Change counter that the file must still have for mapped pages from a lost lease to be stored; 0: no check.
+  // The file's change counter when its lease was lost, or 0. Dirty mapped pages from that lease may be written back
+  // only if no other client has changed the file since.
   Journaled<uint64_t> pages_change_;
   int drops_ = 0;  // Number of invalidations of the kernel's pages that are under way.
   // The counter of the last change by another client (Attr::foreign_change), as it was when expected_change_ and

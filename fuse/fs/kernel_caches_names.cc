@@ -149,9 +149,9 @@ Task<void> KernelCaches::Expire(InodeId directory, std::vector<std::string> name
     const Notifications calls = {notifier_.ExpireNames(fs_.NodesOf(directory), std::move(some))};
     co_await notifier_.Await(calls, kNamesLocked);
     if (AreDone(calls)) continue;
-    // The expiry is blocked on the directory's lock. Invalidate the directory's attributes, so that the kernel must ask
-    // the mount before it resolves a path through it. If the metaserver is unreachable, that request blocks or fails,
-    // so no stale name is used.
+    // The request that the kernel expire its cached names is blocked on the directory's lock. Invalidate the
+    // directory's attributes, so that the kernel must ask the mount before it resolves a path through it. If the
+    // metaserver is unreachable, that request blocks or fails, so no stale name is used.
     DropAttributes(directory);
     while (!AreDone(calls) && TimeLeft(directory) > Duration())
       co_await notifier_.Await(calls, 1ms + TimeLeft(directory));

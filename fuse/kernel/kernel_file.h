@@ -62,10 +62,11 @@ struct KernelFile {
   };
 
   struct PageState {
-    bool used = false;            // the file was opened for more than direct I/O, or mapped
-    Extent cached;                // the kernel has no page outside this range, and is reading none
-    uint64_t fills = 0;           // counts the requests that fill pages
-    uint32_t drops_in_a_row = 0;  // page invalidations for direct writes since a page was last filled
+    bool used = false;   // the file was opened for more than direct I/O, or mapped
+    Extent cached;       // the kernel has no page outside this range, and is reading none
+    uint64_t fills = 0;  // counts the requests that fill pages
+    // Counts the page invalidations, as after a direct write or a punched hole, since the kernel last read a page.
+    uint32_t drops_in_a_row = 0;
     // All pages were invalidated after many direct writes in a row. That is done only once while the file stays open.
     bool swept = false;
     // The kernel may have read pages while its file size was outdated, so they may hold valid bytes beyond that size.

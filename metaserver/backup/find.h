@@ -33,7 +33,7 @@ bool IsChunkserverDirectory(Files& files, const std::string& path);
 // Returns the metadata backups in the chunkserver data directory `data`, oldest first.
 std::vector<FoundBackup> BackupsOfChunkserver(Files& files, const std::string& data);
 
-// Returns the temporary name of the incremental backup `path` while it is being written or deleted.
+// Returns the temporary name of the incremental backup `path` while it is being written.
 std::string PartialDirectory(const std::string& path);
 // Deletes a backup, whether a file or a directory, finished or not. A half-deleted backup never remains at `path`.
 Status DeleteBackup(Files& files, const std::string& path);

@@ -26,7 +26,8 @@ void NoteNaming(const View& view, const pb::DentryBucket* before, pb::DentryBuck
 // When a name leaves the directory bucket `key`, passes its file's editors to the next file of that name. `now` is null
 // if the bucket was deleted.
 Status PassOnEditors(View& view, const Key& key, const pb::DentryBucket* before, const pb::DentryBucket* now);
-// Records who deleted the directory bucket `key`. Call after its old version has been saved for snapshots.
+// Records which user's operation has deleted `key`, a record that holds some of a directory's entries. Call it after
+// the record's old version has been saved for snapshots.
 Status NoteRemover(View& view, const Key& key);
 
 }  // namespace shoal::meta

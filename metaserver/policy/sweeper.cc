@@ -21,8 +21,8 @@ constexpr Duration kCountLife = 1s, kQuickSweep = 200ms;
 // alarms from uncommitted writes and replicas that are being deleted, which fill a class only briefly, and which a scan
 // of the chunk records can't see.
 constexpr Duration kFullFor = 120s;
-// The minimum pause after a scan of all chunks, as a multiple of its duration: if the next scan is required, and if it
-// is optional.
+// The minimum pause after a scan of all chunks, as a multiple of that scan's duration. kRestIfNeeded applies before a
+// required scan, and kRestIfUseful before an optional one.
 constexpr int kRestIfNeeded = 2, kRestIfUseful = 50;
 
 }  // namespace

@@ -58,7 +58,7 @@ struct RollCall {
     kStuck,             // `awaited` has to answer, or to die
     kNoReplica,         // no replica is reachable
     kAwaitFirstWrites,  // `awaited` may have the first writes, which the others may have lost
-    kAwaitUnsynced,     // `awaited` may have writes that were not synced, and that the others may have lost
+    kAwaitUnsynced,     // the absent replicas in `awaited` may have unsynced writes that the live ones lost
     kAwaitSynced,       // `awaited` may have synced writes that the others lack
     kAwaitCurrent,      // the others missed a recovery; readers may have seen unacknowledged writes only `awaited` has
     kAwaitWitness,      // `awaited` can tell whether bad blocks of the source are half-written or corrupt

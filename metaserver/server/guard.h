@@ -68,7 +68,7 @@ class Guard {
   static bool Supersedes(const Neighbour& other, const std::string& cluster, uint32_t incarnation);
   Error Contested(const std::string& why) const;
 
-  // guard_watch.cc
+  // The following functions are defined in guard_watch.cc.
   Status Admit(const Visitor& visitor);  // runs on the event loop
   bool IsUnexpectedMember(pb::Role role, const std::string& cluster) const;
   std::set<std::string> HostsToAsk();

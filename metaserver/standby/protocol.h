@@ -380,7 +380,7 @@ class Protocol {
 
   const uint64_t started_term_;
   uint64_t term_, kept_term_;
-  Record record_;                   // the newest that is known
+  Record record_;                   // the newest version of the group's record in etcd that this member has seen
   std::optional<Record> proposal_;  // the record proposed to etcd, while the outcome is unknown
   BootTime asked_{};                // when the last request to etcd was made
 
