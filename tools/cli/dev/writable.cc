@@ -162,7 +162,7 @@ class Waiter {
 }  // namespace
 
 Status AwaitWritable(const Layout& layout, Duration timeout) {
-  Patience patience(timeout);
+  ProgressTimeout patience(timeout);
   Waiter waiter(layout);
   while (!patience.over()) {
     TRY_ASSIGN(bool works, waiter.Try());
