@@ -98,7 +98,8 @@ void OpenFiles::TakeAnswer(InodeState& state, const pb::OpenResponse& response) 
 void OpenFiles::Expect(const pb::AttrResponse& found) {
   const StatePtr state = core_.State(InodeId(found.attr().inode()));
   TakeExtents(*state, found);
-  core_.DropIfUnused(state);  // frees the state, but caches its chunk locations with the lease for the next open
+  // If nothing uses the state, free it. Its chunk locations stay cached with the file's lease, for the next open.
+  core_.DropIfUnused(state);
 }
 
 // ---- reporting opens to the metaserver ----

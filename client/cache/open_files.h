@@ -19,8 +19,8 @@ class OpenFiles {
   // Ends one open of the file, and tells the metaserver in the background if it knows of the open. `writes` says that
   // the open had a handle for writing.
   void End(StatePtr state, bool writes);
-  // Caches the locations of the file's first chunks, and whether the cluster has ample free space, from the
-  // metaserver's answer to an open.
+  // Caches two things from the metaserver's answer to an open: the locations of the file's first chunks, and whether
+  // the cluster has enough free space for writes to be buffered.
   void TakeAnswer(InodeState& state, const pb::OpenResponse& response);
   // Caches the chunk locations from the answer to a lookup, for an open that is expected to follow.
   void Expect(const pb::AttrResponse& found);
@@ -32,7 +32,7 @@ class OpenFiles {
   // Notes a read-only open without telling the metaserver yet; ReportLate or ReportAllLate does that. If the file is
   // closed first, the metaserver is never told.
   void ReportLater(const StatePtr& state, const Cred& cred);
-  void ReportLate(const StatePtr& state);  // sends the deferred reports of one file's opens
+  void ReportLate(const StatePtr& state);  // Tells the metaserver of the file's opens that ReportLater has deferred.
   void ReportAllLate();
   // Tells the metaserver of the file's unreported opens before its name is removed, and waits for the answers. An open
   // file survives the loss of its last name only if the metaserver knows that it is open. `*inode` is read before the
@@ -42,7 +42,9 @@ class OpenFiles {
   // ---- predicting whether new files will be written; if so, a create also asks for the first chunk ----
   bool ExpectsData() const { return expect_data_ > 0; }
   void GotData(InodeState& state);
-  void GotNone(InodeState& state);  // notes that the file is being closed without having been written
+  // Call when a file is closed unwritten. If this client created it, that counts against predicting writes to new
+  // files.
+  void GotNone(InodeState& state);
 
  private:
   static constexpr int kMaxUnanswered = 64;

@@ -58,7 +58,8 @@ Task<void> PendingInvalidations::DropOne(InodeId inode) {
   do {
     entry.again = false;
     if (entry.one.attr.inode) caches_.Exposed(entry.one.attr);
-    // A recall that is still running serves reads under the old lease, which would refill the cache, so wait for it.
+    // While the client is still returning the file's lease, it serves reads under that lease. These would refill the
+    // kernel's cache after the invalidation, so wait until the lease is returned.
     const StatePtr state = entry.pin.state();
     while (state && core_.WritesBack(inode) && !core_.stopping) co_await state->progress.Wait();
     co_await caches_.Drop(inode, entry.one.directory);

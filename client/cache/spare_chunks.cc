@@ -9,7 +9,8 @@ namespace {
 
 constexpr uint32_t kSparesAtOnce = 16;
 constexpr int kWaitsForSpares = 2, kMostWaits = 8;
-// Value of waits_ that turns off allocating chunks in advance, after the metaserver has refused that, as older ones do.
+// The value that waits_ gets when the metaserver refuses to allocate chunks in advance, as older versions do. It is far
+// below kWaitsForSpares, so the client stops asking.
 constexpr int kAfterRefusedSpare = -100;
 constexpr Duration kSparesKept = 1s;
 

@@ -31,8 +31,11 @@ class SpareChunks {
   Locator& locator_;
   OpenFiles& opens_;
   StatePtr holder_;
-  uint64_t next_ = 0, end_ = 0;  // the unused spares are the chunks [next_, end_) of holder_
-  int waits_ = 0;                // rises when a write had to wait for a new file's chunk, and falls otherwise
+  // The preallocated chunks that are still unused: indexes [next_, end_) of the unnamed file holder_.
+  uint64_t next_ = 0, end_ = 0;
+  // A score that rises when a write had to wait for a new file's chunk, and falls otherwise. Chunks are preallocated
+  // only while it is at least kWaitsForSpares.
+  int waits_ = 0;
   bool refilling_ = false;
   SteadyTime used_{};
 };

@@ -97,7 +97,8 @@ PlanApplier::PlanApplier(Shared& shared, TreeWork& work, TreePlan& plan, Origina
     if (!plan.Changes(name)) continue;
     names_.push_back(&name);
     touched_.insert(&plan.directories[name.directory]);
-    if (name.to_directory != kNone) touched_.insert(&plan.directories[name.to_directory]);  // a move changes its ".."
+    // A directory that may be moved counts as modified too, since a move rewrites its ".." entry.
+    if (name.to_directory != kNone) touched_.insert(&plan.directories[name.to_directory]);
     if (name.file != kNone) needed_.insert(plan.files[name.file].original);
   }
   for (File& file : plan.files) files_.push_back(&file);
@@ -144,7 +145,8 @@ Task<Status> PlanApplier::ChangeTree() {
     CO_TRY(CheckWanted(work_));
     CO_TRY(co_await Note(PlaceWithinQuota(*file), About(*file)));
   }
-  CO_TRY(co_await Each(names_, &PlanApplier::RemoveOldName));  // the old names of the files just placed
+  // Remove the old names that had to stay until the files that exceeded a quota were in place.
+  CO_TRY(co_await Each(names_, &PlanApplier::RemoveOldName));
   for (size_t depth = levels_.size(); depth-- > 0;) {
     CO_TRY(co_await Each(levels_[depth], &PlanApplier::RemoveDirectory));
   }
@@ -175,8 +177,8 @@ Task<Status> PlanApplier::Unlock(Directory& directory) {
   const bool locked = touched_.contains(&directory) && shared_.cred.uid != 0 && directory.to.uid == shared_.cred.uid &&
                       (directory.to.mode & S_IRWXU) != S_IRWXU;
   if (!locked && !directory.differs) co_return Status{};
-  // Clear `differs` until the check has passed, so that later steps don't set the attributes of a directory that
-  // somebody else has changed.
+  // `differs` makes later steps set the directory's attributes. Clear it until the check has passed, so that they leave
+  // the directory alone if somebody else has changed it.
   const InodeDiff differs = std::exchange(directory.differs, {});
   CO_TRY_ASSIGN(const Attr now, co_await engine_.GetAttr(shared_.cred, directory.live));
   CO_TRY(co_await originals_.CheckUnchanged(directory.to, now));
@@ -209,7 +211,8 @@ Task<Status> PlanApplier::RemoveEmptied() {
 // Sets a directory's wanted attributes before it gets its files, so that a private directory never exposes them.
 Task<Status> PlanApplier::Protect(Directory& directory) {
   if (!directory.differs || !touched_.contains(&directory)) co_return Status{};
-  // Clear `differs` until Set has succeeded, so that a later step does not retry a failure and report it twice.
+  // `differs` makes a later step set the attributes again. Clear it until Set has succeeded, so that a failure is not
+  // reported twice.
   const InodeDiff differs = std::exchange(directory.differs, {});
   CO_TRY(co_await attributes_.Set(directory.from, directory.live, false));
   directory.differs = differs;
@@ -257,7 +260,8 @@ Task<Status> PlanApplier::LinkKept(File& file) {
     if (linked) continue;
     const bool all_change = std::ranges::all_of(file.names, [&](size_t i) { return plan_.Changes(plan_.names[i]); });
     if (linked.error().code != ErrorCode::kCrossDevice || !all_change || file.has_more_names) co_return linked;
-    // The file is now under another quota and can't be linked, so create a new file for these names instead.
+    // The existing file is now under a different quota than its wanted names, so it can't be hard-linked there. Remove
+    // the temporary links made so far; a later step creates a new file instead.
     for (size_t made : file.names) {
       CO_TRY(co_await DropBeside(plan_.names[made]));
     }
@@ -437,7 +441,8 @@ Task<Status> PlanApplier::DropBeside(const Name& name) {
   const auto beside = beside_.extract(&name);
   if (!beside) co_return Status{};
   CO_TRY_ASSIGN(const Attr left, co_await engine_.Lookup(shared_.cred, ParentOf(name), beside.mapped()));
-  if (plan_.files[name.file].kept && left.nlink == 1) co_return Status{};  // keep the file's last remaining name
+  // If the temporary name is the last link of an existing file, leave it: unlinking it would delete the file.
+  if (plan_.files[name.file].kept && left.nlink == 1) co_return Status{};
   CO_TRY(co_await engine_.Unlink(shared_.cred, ParentOf(name), beside.mapped()));
   co_return Status{};
 }

@@ -7,7 +7,7 @@
 
 namespace shoal::api_internal {
 
-// How two inodes differ. Change counters, ctime, atime, link counts, copies and block counts are not compared.
+// How two inodes differ. Change counters, ctime, atime, and the numbers of links, replicas and blocks are not compared.
 struct InodeDiff {
   bool content = false;     // size or chunks, a link's target, a device's number
   bool attributes = false;  // mode, owner, extended attributes, ACLs, flags; mtime, except of a directory

@@ -34,7 +34,9 @@ Task<Result<bool>> FitsInstead(Shared& shared, InodeId directory, uint64_t bytes
   struct Freed {
     uint64_t bytes = 0, files = 0;
   };
-  std::unordered_map<uint64_t, Freed> freed;  // by the inode of each enclosing quota directory or other area
+  // What removing the `old` files would free in each enclosing directory with a quota or similar setting, keyed by that
+  // directory's inode number.
+  std::unordered_map<uint64_t, Freed> freed;
   std::unordered_map<InodeId, uint32_t> names;
   for (const InodeId inode : old) {
     CO_TRY_ASSIGN(const client::Attr file, co_await shared.engine->GetAttr(shared.cred, inode));

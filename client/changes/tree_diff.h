@@ -12,8 +12,8 @@ namespace shoal::api_internal {
 // A name that may differ between two trees. Inode numbers are the engine's, not the metaserver's.
 struct Difference {
   client::TreePath path;  // relative to the top of the tree; empty for the top itself
-  size_t directory = 0;   // the `tag` that was given to TreeDiff::Enter
-  client::Attr from, to;  // a side that lacks the name has no inode
+  size_t directory = 0;   // identifies the parent directory: the caller's `tag` in TreeDiff::Enter
+  client::Attr from, to;  // the attributes in each tree; `inode` is zero in a tree that lacks the name
   InodeDiff differs;      // set only if both sides have the same type
 
   bool SameType() const { return from.inode && to.inode && (from.mode & S_IFMT) == (to.mode & S_IFMT); }
@@ -60,7 +60,7 @@ class TreeDiff {
  private:
   // One side of a directory that is being listed.
   struct Listing {
-    InodeId directory;  // zero once there is nothing more to read
+    InodeId directory;  // the directory to read; set to zero once all its entries have been read
     uint64_t cookie = 0;
     std::vector<client::DirEntry> entries;  // read, but not yet matched with the other side
   };

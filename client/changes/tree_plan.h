@@ -14,16 +14,19 @@ struct TreePlan {
   // A directory that exists in both states, perhaps under different names, or that is to be created or removed.
   struct Directory : Difference {
     size_t depth = 0;
-    size_t from_name = kNone, to_name = kNone;  // indexes in `names`, if the directory's name has changed
-    InodeId live;                               // the live directory; zero if not created yet
+    // If the directory's name changes, the indexes in `names` of its wanted name and of its present name.
+    size_t from_name = kNone, to_name = kNone;
+    InodeId live;  // the live directory; zero if not created yet
     bool keeps_time = false;
-    bool conflict = false;  // its attributes have a conflicting change
+    // Undo leaves its attributes as they are, because both the user and somebody else have changed them.
+    bool conflict = false;
   };
   // A name in the directory directories[directory].
   struct Name : Difference {
     std::string name;
-    InodeId from_inode, to_inode;                         // the metaserver's inode numbers
-    size_t from_directory = kNone, to_directory = kNone;  // indexes in `directories`, if that side is a directory
+    InodeId from_inode, to_inode;  // the metaserver's inode numbers
+    // The indexes in `directories` of the name's wanted and present inode; kNone if that inode is not a directory.
+    size_t from_directory = kNone, to_directory = kNone;
     size_t file = kNone;  // index in `files`, if the name is to be given to a non-directory
     bool above_top = false;
     bool stays = false;  // the name is left as it is
@@ -35,12 +38,12 @@ struct TreePlan {
   struct File {
     std::vector<size_t> names;
     InodeId kept;  // the live inode that gets these names; if zero, a new one is created
-    // If the wanted state is from the same cluster, the file's inode number. That inode's present names are removed
-    // only after `names` have been made.
+    // The file's own inode number, if the wanted state comes from this cluster. If that inode still has names in the
+    // live tree, they are removed only after the wanted `names` exist.
     InodeId original;
     size_t present_as = kNone;  // index of a name that the inode has in the live tree
-    bool repair = false;        // the live inode `kept` gets its wanted attributes in place
-    // `kept` has other hard links that stay, so it can't be replaced by a new inode.
+    bool repair = false;        // if true, the attributes of the live inode `kept` must be set to the wanted ones
+    // The live inode `kept` has hard links that the plan leaves alone, so it must not be replaced by a new inode.
     bool has_more_names = false;
   };
 
@@ -72,8 +75,9 @@ class Originals {
   // Creates a directory. Neither this nor MakeFile copies the original's attributes.
   virtual Task<Result<InodeId>> MakeDirectory(const client::Attr& original, InodeId parent,
                                               const std::string& name) = 0;
-  // Creates the plan's files[file] with its content, using the credentials `maker`. Returns zero if the file is
-  // skipped. After kQuota, `name` does not exist. ApplyPlan may have reordered the file's `names`.
+  // Creates `name` in `parent` with the content of the plan's files[file], using the credentials `maker`. Returns the
+  // new inode, or zero if the file is skipped. If it fails with kQuota, it leaves no `name` behind. ApplyPlan may have
+  // reordered files[file].names before this call.
   virtual Task<Result<InodeId>> MakeFile(const client::Cred& maker, size_t file, InodeId parent,
                                          const std::string& name) = 0;
 };
@@ -82,8 +86,9 @@ class Originals {
 struct ApplyOptions {
   size_t width = kFilesAtOnce;
   bool with_flags = false;  // also copy chattr flags
-  bool reverts = false;     // directories keep their bucket and volume settings (KeepServiceRecords)
-  bool resumable = false;   // after a fatal error, leave unfinished work in place for the next run
+  // Set for restore and undo: directories keep their present settings as an S3 bucket or a volume.
+  bool reverts = false;
+  bool resumable = false;  // after a fatal error, leave unfinished work in place for the next run
 };
 
 // Applies `plan` to the live tree, without syncing. Returns only fatal errors, such as kTimeout or kCancelled, and

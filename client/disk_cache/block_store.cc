@@ -15,7 +15,8 @@ constexpr Duration kSaveUseAfter = 10min;
 constexpr uint64_t kMaxQueuedBytes = 64 << 20;
 // Bytes charged to the write queue for each write, on top of its data, since a small buffer may pin a larger one.
 constexpr uint64_t kQueuedOverhead = 16 << 10;
-constexpr uint64_t kMaxExtents = 8 << 20;  // limits the index's memory; each takes 24 bytes
+// The most runs of cached blocks that the index may hold. Each takes 24 bytes of memory.
+constexpr uint64_t kMaxExtents = 8 << 20;
 constexpr uint64_t kLeastSegments = 64;
 // A segment may be evicted once programs have read this many times the cache's size since its last use.
 constexpr uint64_t kUnusedTurns = 8;
@@ -36,7 +37,8 @@ struct BlockStore::Reading {
   };
   uint32_t first = 0;
   std::vector<uint64_t> checksums;
-  std::vector<Source> sources;  // the oldest first, so that newer blocks overwrite them
+  // The cached runs of blocks to read, oldest first, so that where runs overlap, the newest data ends up in the buffer.
+  std::vector<Source> sources;
   Found found;
   BlockSet read;
   std::atomic<bool> given_up = false;
@@ -100,7 +102,8 @@ void BlockStore::EndRead(Reading& reading, Use use) {
   mismatches_.Add((reading.read & ~reading.found.good).count());
   for (const Reading::Source& source : reading.sources) {
     Segment* segment = Find(source.extent.segment);
-    if (!segment && use.warms) reading.found.good &= ~source.extent.blocks();  // evicted while it was read
+    // If the segment was evicted during the read, don't report its blocks to a `shoal cache` command as cached.
+    if (!segment && use.warms) reading.found.good &= ~source.extent.blocks();
     if (!segment) continue;
     if (!source.read) {
       Fault("can't be read: " + source.read.error().message, kDiskReadTimeout);

@@ -22,10 +22,10 @@ class BlockStore {
  public:
   static constexpr Duration kLongUnused = std::chrono::hours(24);
 
-  // Describes the caller of a read or write, which decides the timeout and what may be evicted.
+  // Options of one read or write of the cache: how long to wait for the disk, and what may be evicted.
   struct Use {
-    // Set for `shoal cache` commands: wait longer for the disk, and let a single hit mark a segment file as recently
-    // used.
+    // Set for `shoal cache` commands. They wait longer for the disk, and a single block that they read protects its
+    // whole segment file from eviction as recently used.
     bool warms = false;
     // Segments last used before this wall-clock time may be evicted.
     int64_t replace_before_ns = 0;
@@ -78,12 +78,14 @@ class BlockStore {
   struct Segment {
     uint32_t id = 0;
     uint64_t name = 0;
-    uint64_t bytes = 0;                 // on the disk
-    uint32_t extents = 0;               // in the index, or being written
-    uint32_t records = 0, blocks = 0;   // how many were appended to the file
-    int64_t used_ns = 0, saved_ns = 0;  // wall-clock time of last use: actual, and as saved in the file
-    uint64_t used_traffic = 0;          // `traffic_` (total bytes read by programs) at the last use
-    uint64_t read = 0;                  // bytes read from it since `used_ns`
+    uint64_t bytes = 0;                // on the disk
+    uint32_t extents = 0;              // the number of its runs of blocks that are in the index or being written
+    uint32_t records = 0, blocks = 0;  // the numbers of records and of blocks appended to the file so far
+    // The wall-clock time of the segment's last use, and the possibly older value of that time in the file's header.
+    int64_t used_ns = 0, saved_ns = 0;
+    uint64_t used_traffic = 0;  // `traffic_` (total bytes read by programs) at the last use
+    // Bytes read from the segment since `used_ns`. Once they reach 1/kUsedPart of its size, it counts as used again.
+    uint64_t read = 0;
   };
   struct Reading;
   static constexpr Duration kWriteTimeout = 5s;
@@ -129,7 +131,8 @@ class BlockStore {
 
   size_t overdue_ = 0;  // reads that timed out but are still running
   Time no_reads_until_{}, no_writes_until_{};
-  Time full_until_{};  // after the disk was full, `used_` is limited to `fitted_` until this time
+  // When the disk fills up, the cache's size at that moment (`fitted_`) becomes its size limit until this time.
+  Time full_until_{};
   uint64_t fitted_ = 0;
   std::string trouble_;
   Time trouble_until_{}, next_warning_{};

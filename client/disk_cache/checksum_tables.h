@@ -14,7 +14,7 @@ namespace shoal::client {
 // keeps the same lease on the file and does not write to it.
 struct DataStamp {
   uint64_t term = 0;    // identifies our lease on the file (LeaseBook::DataTerm)
-  uint64_t epoch = 0;   // InodeState::data_epoch
+  uint64_t epoch = 0;   // InodeState::data_epoch, which rises when this client changes the file's data
   uint64_t change = 0;  // the inode's change counter: other clients may write back mmap pages despite our lease
   bool operator==(const DataStamp&) const = default;
 };
@@ -27,7 +27,8 @@ struct FileBlocks {
   uint32_t first = 0, count = 0;
 
   uint64_t index() const { return slice / kChunkSlices; }
-  uint32_t number() const { return static_cast<uint32_t>(slice % kChunkSlices); }  // of the slice in its chunk
+  // Returns the slice's number within its chunk.
+  uint32_t number() const { return static_cast<uint32_t>(slice % kChunkSlices); }
   BlockSet blocks() const { return BlockRange(first, count); }
 };
 

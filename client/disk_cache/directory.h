@@ -26,7 +26,8 @@ class CacheDirectory {
   // Return what Open found: the names of the segment files, oldest first, and the file system's size in bytes.
   const std::vector<uint64_t>& segments() const { return segments_; }
   uint64_t capacity() const { return capacity_; }
-  uint64_t seed() const { return seed_; }  // of the segments' checksums; differs between clusters
+  // Returns the seed for the checksums of the records in segment files. It differs between clusters.
+  uint64_t seed() const { return seed_; }
 
   Result<Descriptor> OpenSegment(uint64_t name, int flags) const;
   Status RemoveSegment(uint64_t name) const;

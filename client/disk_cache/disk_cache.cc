@@ -5,7 +5,9 @@
 namespace shoal::client {
 namespace {
 
-constexpr size_t kMostGaps = 8;  // most fetches per slice; the last one spans all further gaps and the blocks between
+// The most requests with which the uncached ranges (gaps) of one 1 MiB slice are fetched. If there are more gaps, the
+// last request fetches all remaining ones, including the cached blocks between them.
+constexpr size_t kMostGaps = 8;
 
 }  // namespace
 

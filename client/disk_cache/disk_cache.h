@@ -39,7 +39,7 @@ class DiskCache final : public ReadCache {
   Task<Result<Buffer>> Fetch(FileBlocks blocks, ChunkId chunk, BlockStore::Use use, Tally stored);
   Task<Status> FillGaps(FileBlocks blocks, ChunkId chunk, BlockStore::Use use, std::vector<Gap>* gaps, Tally stored);
 
-  // requests.cc
+  // Carries out a `shoal cache` request for one slice (1 MiB) of the file. Defined in requests.cc.
   Task<Status> ServeSlice(StatePtr state, uint64_t slice, CacheRequest request, Tally cached, BlockSet* fetched);
 
   Core& core_;

@@ -19,14 +19,16 @@ struct CacheRequest {
   // For kWarm: the wall-clock time when the command began. Nothing used since then is evicted, so if the files don't
   // all fit, the first ones stay cached.
   int64_t began_ns = 0;
-  bool privileged = false;  // if false, kWarm also evicts nothing that was used in the last hour
+  bool privileged = false;  // If false, kWarm may not evict blocks that were used in the last hour.
 };
 
 // The result of one step of a `shoal cache` command. All fields count bytes of the file.
 struct CacheReport {
   uint64_t end = 0;  // the offset at which the next step begins
   uint64_t file_size = 0;
-  uint64_t cached = 0;   // cached after the step, holes included; for kDrop, before the step and without holes
+  // The bytes that are cached after the step, counting holes as cached. For kDrop, the bytes that were cached before
+  // the step, not counting holes.
+  uint64_t cached = 0;
   uint64_t fetched = 0;  // from the chunkservers
 };
 

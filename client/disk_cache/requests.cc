@@ -49,7 +49,8 @@ Task<Status> DiskCache::ServeSlice(StatePtr state, uint64_t slice, CacheRequest 
   *cached = found.good;
   if (request.action == CacheAction::kVerify) co_return Status();
   std::vector<Gap> gaps = GapsIn(blocks, found.good);
-  for (const Gap& gap : gaps) *cached &= ~BlockRange(gap.first, gap.count);  // a gap may include good blocks
+  // A range to be fetched may span blocks that are already cached. Count those only once they are stored again.
+  for (const Gap& gap : gaps) *cached &= ~BlockRange(gap.first, gap.count);
   std::erase_if(gaps, [&](const Gap& gap) { return !store_.MakeRoom(where, gap.first, gap.count, use); });
   for (const Gap& gap : gaps) *fetched |= BlockRange(gap.first, gap.count);
   co_return co_await FillGaps(blocks, chunk, use, &gaps, cached);

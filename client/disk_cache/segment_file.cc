@@ -23,8 +23,9 @@ struct SegmentHeader {
 
 struct SegmentRecord {
   uint64_t chunk = 0;
-  uint16_t block = 0;  // in the chunk
-  uint16_t count = 0;  // 0: cancelled; or the end of the records, if `chunk` is 0 too
+  uint16_t block = 0;  // the first block's number within the chunk
+  // The number of blocks. 0 marks a cancelled record or, if `chunk` is 0 too, the end of the records.
+  uint16_t count = 0;
   uint16_t place = 0;
   uint16_t check = 0;
 

@@ -18,9 +18,9 @@ struct SegmentFile {
   static constexpr uint32_t kRecordBytes = 16;
 
   struct Contents {
-    std::vector<CachedExtent> extents;  // the oldest first; without their `segment`
+    std::vector<CachedExtent> extents;  // oldest first; the `segment` field of each is left unset
     int64_t used_ns = 0;
-    uint64_t bytes = 0;  // on the disk
+    uint64_t bytes = 0;  // the disk space that the file takes
   };
 
   std::shared_ptr<const CacheDirectory> directory;

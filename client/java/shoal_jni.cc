@@ -53,7 +53,8 @@ int IsInterrupted(void*, const struct shoal_progress*) {
   jboolean interrupted = JNI_FALSE;
   if (machine->GetEnv(reinterpret_cast<void**>(&env), JNI_VERSION_10) == JNI_OK) {
     interrupted = env->CallStaticBooleanMethod(waits, gives_up);
-    if (env->ExceptionCheck()) {  // out of memory or stack; the library will poll again
+    // The JVM ran out of memory or stack. Answer "not interrupted": the library will ask again.
+    if (env->ExceptionCheck()) {
       env->ExceptionClear();
       interrupted = JNI_FALSE;
     }
@@ -79,7 +80,8 @@ auto Use(Function* function, Arguments... arguments) {
 // JVM's exit, as on a local disk. Never releases `calls`, so no other thread can enter the library afterwards.
 void AtExit() {
   using std::chrono_literals::operator""s;
-  if (!calls.try_lock_for(2s)) return;  // ample: even threads that wait for servers release the lock sooner
+  // Two seconds are enough: a thread that waits for a server releases the lock each time it calls IsInterrupted.
+  if (!calls.try_lock_for(2s)) return;
   shoal_watch_calls(nullptr, nullptr);
   for (shoal_fs* fs : clients) shoal_disconnect(fs);
 }

@@ -79,7 +79,8 @@ Status Arena::MapNext() {
   const size_t start = segments_.size() * kSegmentBytes;
   void* mapped = mmap(nullptr, kSegmentBytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd_.get(), static_cast<off_t>(start));
   if (mapped == MAP_FAILED) return Fail(ErrnoError(errno, "mapping the mount's journal"));
-  madvise(mapped, kSegmentBytes, MADV_DONTDUMP);  // a core dump would fill its holes
+  // Exclude the mapping from core dumps: dumping it would allocate memory for all holes of the sparse file.
+  madvise(mapped, kSegmentBytes, MADV_DONTDUMP);
   segments_.push_back(static_cast<uint8_t*>(mapped));
   for (size_t i = 0; i < kSegmentSlabs; ++i) {
     const size_t at = kSegmentHeadBytes + i * kSlabBytes;

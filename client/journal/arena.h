@@ -23,7 +23,7 @@ class Arena : public std::enable_shared_from_this<Arena> {
   // Calls of Tick for which a slab must be idle before its pages are freed. Getting them back costs a page fault each.
   static constexpr uint32_t kIdleTicks = 120;
 
-  // The part of a slab's description that is stored in the file.
+  // A slab's layout: the size and number of its cells, each of which can hold one record. Stored in the journal's file.
   struct SlabHead {
     uint64_t cell_bytes;
     uint64_t cells;  // the number of cells, from the slab's start, that may hold a record
@@ -68,7 +68,7 @@ class Arena : public std::enable_shared_from_this<Arena> {
   Status MapNext();
 
   std::mutex mutex_;
-  Descriptor fd_;  // none: detached
+  Descriptor fd_;  // the journal's file; unset after Detach
   JournalHead* head_ = nullptr;
   std::vector<uint8_t*> segments_;
   std::deque<Slab> slabs_;

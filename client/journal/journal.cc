@@ -55,7 +55,8 @@ Journal::~Journal() {
 }
 
 Status Journal::Load() {
-  // Slabs without records, by position; freed unless a write record points into them.
+  // The slabs that hold no records, keyed by file offset. Those that hold the data of a write record are kept; the rest
+  // are freed on return.
   std::map<uint64_t, Buffer> others;
   for (Slab* slab : arena_->All()) {
     if (slab->head->cells == 0) {

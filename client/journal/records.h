@@ -85,9 +85,11 @@ struct FileRecord {
   static constexpr RecordKind kKind = RecordKind::kFile;
   uint64_t inode = 0, change = 0, size = 0, mode = 0, uid = 0, gid = 0;  // `uid` and `gid` are from InodeState::cred
   uint64_t unverified = 0, unlocked_early = 0;
-  uint64_t expected_change = 0, pages_change = 0, pages_void = 0, discards = 0;              // FileLease
-  uint64_t applied_end = 0, mtime_ns = 0, kill_set_ids = 0, killer_uid = 0, killer_gid = 0;  // Uncommitted
-  uint64_t errors = 0, unheard = 0, error_code = 0;                                          // WriteErrors
+  // Saved fields of the file's FileLease.
+  uint64_t expected_change = 0, pages_change = 0, pages_void = 0, discards = 0;
+  // Saved fields of Uncommitted, which tracks the writes that are not yet reported to the metaserver.
+  uint64_t applied_end = 0, mtime_ns = 0, kill_set_ids = 0, killer_uid = 0, killer_gid = 0;
+  uint64_t errors = 0, unheard = 0, error_code = 0;  // Saved fields of the file's WriteErrors.
 };
 
 // An open file handle. The record is followed by the handle's credentials, as a pb::Caller.
@@ -109,8 +111,9 @@ struct LockRecord {
 struct SentRecord {
   static constexpr RecordKind kKind = RecordKind::kSent;
   uint64_t inode = 0, index = 0, chunk = 0;
-  uint64_t unsettled = 0;  // chunk version of writes that may still be in flight; 0: all are answered
-  uint64_t torn = 0;       // 1 if the chunk may have bytes past the end of the file that the journal has no copy of
+  // The chunk version with which writes were sent that may still be in flight; 0 if all writes are answered.
+  uint64_t unsettled = 0;
+  uint64_t torn = 0;  // 1 if the chunk may have bytes past the end of the file that the journal has no copy of
   uint64_t applied = 0, first = 0;
   uint64_t blocks = 0;  // number of the chunk's blocks that have data, plus one; 0: unknown
 };

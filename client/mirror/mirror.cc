@@ -39,7 +39,9 @@ class Steps {
   Snapshot new_;   // the source's snapshot that this round copies
   Snapshot copy_;  // the target's snapshot of the result
   Comparison comparison_;
-  uint64_t kept_ = 0;  // the number of the snapshot Start::orphan, once renamed to "kept-..."
+  // If the source has lost the snapshot that the target last copied, the target's copy is renamed to "kept-..." and
+  // never deleted. This is that snapshot's number, or 0.
+  uint64_t kept_ = 0;
 };
 
 Task<Result<MirrorResult>> Steps::Run() {
@@ -59,7 +61,8 @@ Task<Result<MirrorResult>> Steps::Run() {
   Status planned = co_await FindDamage(round_, round_.source, source_.directory());
   if (planned) planned = co_await FindDamage(round_, round_.target, target_.directory());
   if (planned) planned = co_await PlanChanges(plan);
-  if (!planned) (void)co_await source_.Delete(new_.number);  // nothing of this snapshot has reached the target
+  // If planning failed, nothing was sent from the new snapshot, so no later round needs it.
+  if (!planned) (void)co_await source_.Delete(new_.number);
   CO_TRY(planned);
   // Delete the source snapshots of unfinished rounds, except those needed to recognize files that these rounds left in
   // the target. Otherwise rounds that keep failing would pile up snapshots.

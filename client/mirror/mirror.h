@@ -13,7 +13,7 @@ namespace shoal::api_internal {
 struct MirrorPlace {
   std::shared_ptr<Shared> shared;
   std::string path;
-  std::string shown;  // how messages name it
+  std::string shown;  // the name of this source or target in messages
 };
 
 // The progress of one mirror round. Any thread may read it, except for `kept` and the failures, which only the round
@@ -22,7 +22,7 @@ struct MirrorWork : TreeWork {
   enum class Step { kStarting, kWaiting, kComparing, kSending, kVerifying };
   std::atomic<Step> step{Step::kStarting};
   std::atomic<uint64_t> compared{0};  // names compared in the current step
-  std::atomic<uint64_t> planned{0};   // the value that `files` will have when all is sent
+  std::atomic<uint64_t> planned{0};   // the value that the counter TreeWork::files will reach when everything is sent
   std::vector<std::string> kept;      // target snapshots that preserve overwritten data; no round deletes them
 };
 

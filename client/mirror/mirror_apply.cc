@@ -128,8 +128,9 @@ Task<Result<InodeId>> SourceOriginals::MakeFile(const client::Cred& maker, size_
     CO_TRY(co_await engine_.Unlink(round_.target.cred, plan_.directories[other.directory].live, part_name));
   }
   CloneFamilies::Turn turn;
-  // Look for a clone of this file that the target already has, to start from. Skip that if the target has an old
-  // version of the file (`seed`) whose source version (`baseline`) is unknown: the clone may be less similar than that.
+  // If the file is a clone of one that the target already has, start from the target's copy of that relative. Don't if
+  // the target has an older version of this very file (`seed`) that matches no known source version (`baseline`): the
+  // relative may differ more than that older version does.
   if (wanted.IsRegular() && (!content.seed || content.baseline))
     turn = co_await clones_.Begin(wanted, content.baseline);
   if (turn.baseline) {

@@ -1,4 +1,5 @@
-// CloneFamilies: finds for a new or replaced file of a mirror's source a clone of it that the target has already.
+// CloneFamilies: lets a mirror clone a file within the target, instead of sending it, if the source file is a clone of
+// one that was already copied.
 #pragma once
 
 #include "client/mirror/mirror_plan.h"
@@ -10,7 +11,8 @@ namespace shoal::api_internal::mirror {
 // Owner: the code that applies a plan; on the round's loop. No errors: if no clone is found, the file is sent as usual.
 class CloneFamilies {
  public:
-  // The result of Begin, to be passed to End. `baseline`, if set, is a related file whose copy can be cloned.
+  // The result of Begin, to be passed to End. `baseline`, if set, names a source file that shares data with the file to
+  // be sent, and its copy in the target, which can be cloned.
   struct Turn {
     Baseline baseline;
     InodeId leads;  // if set, the other files of this clone family wait until End is called
@@ -30,7 +32,8 @@ class CloneFamilies {
   // A source directory as it was in the last round's snapshot, and its copy in the target.
   struct CopiedDirectory {
     InodeId copy;
-    std::unordered_map<InodeId, std::pair<std::string, InodeId>> names;  // Item::origin -> name and Item::inode
+    // For each entry, maps the metaserver's inode number to the name and to the inode number in the snapshot.
+    std::unordered_map<InodeId, std::pair<std::string, InodeId>> names;
   };
 
   Task<Result<bool>> SharesChunks(InodeId file, InodeId other);
@@ -39,7 +42,9 @@ class CloneFamilies {
 
   Round& round_;
   const Comparison& comparison_;
-  std::unordered_map<InodeId, Baseline> families_;  // an empty Baseline: the family's first file is being sent
+  // For each file from which clones were made, one of those related source files and its copy in the target. The value
+  // is empty while the first of them is still being sent.
+  std::unordered_map<InodeId, Baseline> families_;
   std::unordered_map<InodeId, CopiedDirectory> directories_;
   Semaphore reading_{round_.loop, 1};
   WaitList ended_;

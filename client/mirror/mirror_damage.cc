@@ -111,7 +111,9 @@ Task<Status> FindDamage(Round& round, Side& side, InodeId directory) {
     if (!may_pass) {
       CO_TRY(co_await ListDamage(round, side, directory, &may_pass));
       if (!may_pass || Now() >= deadline) co_return Status{};
-      reports_by = Now() + kSessionTimeout;  // the metaserver may restart late in the wait
+      // The metaserver may restart at any time during this wait, so renew the time that chunkservers get to report to
+      // it.
+      reports_by = Now() + kSessionTimeout;
     }
     CO_TRY(round.GoesOn());
     co_await round.loop.Sleep(known ? 1s : 500ms);

@@ -14,7 +14,8 @@ namespace shoal::api_internal::mirror {
 namespace {
 
 constexpr const char* kStampFormat = "%Y%m%dT%H%M%S";
-constexpr size_t kMostCopies = 1000;  // leaves room for the target's other snapshots
+// The most snapshots that a mirror keeps in its target, so that there is room for other snapshots of that directory.
+constexpr size_t kMostCopies = 1000;
 
 std::optional<Snapshot> ParseSnapshot(const pb::SnapshotInfo& info) {
   constexpr std::string_view kForm = "mirror-2#######T######.###Z-xxxxxxxx-xxxxxxxx";

@@ -1,7 +1,8 @@
-// The snapshots of a mirror: "mirror-20260131T120000.000Z-SOURCE-TARGET", with a tag for each of the two directories.
+// The snapshots that a mirror takes. They are named "mirror-20260131T120000.000Z-SOURCE-TARGET", where SOURCE and
+// TARGET are hashes that identify the two directories.
 //
-// At the target such a snapshot is a verified copy of the source's of that name. One that only the source has belongs
-// to a round that did not finish.
+// A target snapshot with such a name is a verified copy of the source snapshot with the same name. A snapshot that only
+// the source has belongs to a round that did not finish.
 #pragma once
 
 #include "client/mirror/mirror_side.h"
@@ -20,7 +21,7 @@ struct Snapshot {
   std::string from, to;  // the tags (hashes) that identify the source and target directories
   int64_t time_ns = 0;   // the time in the name: just before the source's snapshot was taken
   int64_t created_ns = 0;
-  bool unverified = false;  // also true if `incomplete`
+  bool unverified = false;  // the name ends in "-unverified" or "-incomplete"
   bool incomplete = false;
 };
 

@@ -1,4 +1,4 @@
-// HardLinks: makes the names of one file at a mirror's source the names of one file at its target.
+// HardLinks: ensures that names which are hard links of one file in a mirror's source are so in its target too.
 #pragma once
 
 #include "client/mirror/mirror_plan.h"
@@ -19,7 +19,8 @@ class HardLinks {
  private:
   struct Count {
     uint32_t seen = 0, all = 0;
-    bool moved = false;  // at the last round, one of its names belonged to another file or did not exist
+    // One of the file's names is new since the last mirror round, or belonged to another file then.
+    bool moved = false;
   };
   std::unordered_map<InodeId, std::vector<Plan::File>> names_;  // by the source's inode
   std::unordered_map<InodeId, Count> at_source_, at_target_;

@@ -194,7 +194,9 @@ Task<Status> Planner::CompareFile(const Visit& visit, Plan::Name name, const Ver
 
   const bool damaged = round_.target.damage.files.contains(v.found.origin);
   if (damaged) {
-    file.seed = file.baseline.copy;  // start from the snapshot: cloning a live chunk may need a recovery first
+    // Clone the copy in the target's snapshot, not the damaged live file, whose chunks may have to be recovered before
+    // they can be cloned.
+    file.seed = file.baseline.copy;
     CO_TRY(co_await SuspectOlder(round_.target, v.found.inode, file.seed));
   }
   bool equal = IsSpared(v) && !damaged;
@@ -235,8 +237,8 @@ Task<Result<bool>> Planner::IsAlike(Side& side, const Item& original, const Item
   co_return here == there;
 }
 
-// Called for a target entry that will be replaced or removed. Counts it as somebody else's change (Plan::foreign)
-// unless it is as a mirror round has left it.
+// Checks a target entry that the plan will replace or remove. If the entry differs from what earlier mirror rounds
+// wrote there, somebody else has changed it, and it is counted in Plan::foreign.
 Task<Status> Planner::CheckExpendable(const Visit& visit, const std::string& name, const Versions& v,
                                       bool looks_right) {
   if (comparison_.verifies || Spares(comparison_.at_target, v.base_copy, v.found)) co_return Status{};
@@ -246,7 +248,9 @@ Task<Status> Planner::CheckExpendable(const Visit& visit, const std::string& nam
     const Baseline itself{v.base_copy.inode, v.base_copy.inode};
     const Result<bool> same = co_await HaveSameBytes(round_, round_.target, v.base_copy, v.found.inode, itself);
     if (!same && !round_.target.unreadable.contains(v.base_copy.inode)) co_return Fail(same.error());
-    as_left = same.value_or(true);  // the last snapshot is unreadable, and a round may have sent the data again
+    // If the snapshot's copy can't be read, assume that nobody else changed the file: a mirror round may have rewritten
+    // it to repair that damage.
+    as_left = same.value_or(true);
   }
   if (as_left) co_return Status{};
   const bool in_place = v.found.origin == v.base_copy.origin;  // changed in place, which a round never does

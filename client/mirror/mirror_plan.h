@@ -1,4 +1,4 @@
-// What a mirror's target lacks, and how it gets that.
+// Plans and applies the changes that make a mirror's target equal to its source.
 //
 // A file is built under a temporary name and renamed when complete. So even after an interrupted mirror round, each
 // target file matches either the last completed copy or the source snapshot of an interrupted round. A file that
@@ -18,7 +18,7 @@ struct Versions {
   Item wanted;     // the source's new snapshot
   Item found;      // the target
   Item base;       // the source's snapshot from the last completed round
-  Item base_copy;  // the target's snapshot from that round
+  Item base_copy;  // the target's snapshot from the last completed round
 };
 
 // The files that have left their path since the last completed round, keyed by their inode number in the source.
@@ -30,7 +30,7 @@ struct Comparison {
   uint64_t base_snapshot = 0;          // the number of the snapshot that holds top.base
   ChangedInodes at_source, at_target;  // inodes changed since the last completed round
   std::vector<InodeId> unfinished;     // the top directory in each unfinished round's snapshot, newest first
-  Moved moved;                         // moved files that an earlier plan has found
+  Moved moved;                         // files that an earlier plan of this round found to have left their path
   bool trusts_times = false;           // don't compare the bytes of files that unfinished rounds may have made
   bool verifies = false;               // this is the final check: it only matters whether anything differs
 };
@@ -40,7 +40,9 @@ struct Plan {
   struct Directory {
     Directory* parent = nullptr;
     client::TreePath path;
-    Item wanted, found;    // in the source and the target; removed if not `wanted`, made if not `found`
+    // The directory in the source (`wanted`) and in the target (`found`). The plan removes it if `wanted` is unset, and
+    // creates it if `found` is unset.
+    Item wanted, found;
     bool differs = false;  // its attributes differ, other than the mtime
     bool touched = false;  // its mtime must be set to the source's
   };
@@ -71,9 +73,13 @@ struct Plan {
 
   uint64_t foreign = 0;  // changes by others that the plan would destroy
   client::TreePath first_foreign;
-  bool doubtful = false;       // it replaces a file whose size and time match the source but whose bytes don't
-  bool trusted = false;        // some file was taken as equal without comparing its bytes
-  std::set<size_t> witnesses;  // indexes of the unfinished rounds whose files the target still has
+  // The plan replaces a target file that has the source's size and mtime but other bytes. Somebody else may have
+  // written those, so the target is snapshotted first.
+  bool doubtful = false;
+  bool trusted = false;  // some file was taken as equal without comparing its bytes
+  // The interrupted rounds that wrote files which the target still has, as indexes in Comparison::unfinished. Their
+  // source snapshots are kept, so that later rounds can recognize those files.
+  std::set<size_t> witnesses;
 
   uint64_t CountChanges() const;
   std::optional<client::TreePath> FirstDifference() const;

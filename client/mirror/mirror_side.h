@@ -23,7 +23,7 @@ struct Item : client::Attr {
 
   explicit operator bool() const { return mode != 0; }
   bool IsDirectory() const { return S_ISDIR(mode); }
-  bool IsFile() const { return mode != 0 && !IsDirectory(); }  // of any type
+  bool IsFile() const { return mode != 0 && !IsDirectory(); }  // anything but a directory
   bool IsRegular() const { return S_ISREG(mode); }
   // Returns whether mode and owner match and, except for directories, also size, mtime and device number.
   bool LooksLike(const Item& other) const;
@@ -48,8 +48,8 @@ class Side {
   const MirrorPlace place;
   client::Engine& engine;
   const client::Cred& cred;
-  Damage damage;                                  // see mirror_damage.h
-  std::unordered_map<InodeId, Error> unreadable;  // by Item::inode
+  Damage damage;  // the files and chunks that this cluster can't read; filled by FindDamage
+  std::unordered_map<InodeId, Error> unreadable;  // the error of each file that could not be read, by Item::inode
 
   // Calls `make` and awaits the task that it returns, both on this cluster's event loop, then switches back to the
   // caller's loop. The task must not refer to temporaries of `make`.
@@ -85,7 +85,7 @@ class Side {
   Task<int64_t> Clock();
 
  private:
-  // These run on the side's own loop.
+  // The private methods run on the event loop of this cluster's client.
   Item ItemOf(const client::Attr& attr) const;
   Task<Result<Item>> AsItem(Task<Result<client::Attr>> asked);
   Task<Result<std::vector<std::pair<std::string, Item>>>> ListHere(InodeId directory, std::optional<uint64_t>& cookie);
@@ -107,7 +107,9 @@ struct Round {
   // Seeds the hash in partial files' temporary names. It changes with each completed round, to avoid collisions: after
   // the mirror's direction is reversed, the source may contain the temporary names of earlier rounds.
   uint64_t part_seed = 0;
-  std::map<InodeId, std::string> left_out;    // what the source can't read, by Item::origin: the path, and why
+  // The files that this round skips because the source can't read them. Maps the metaserver's inode number to a text
+  // with the path and the reason.
+  std::map<InodeId, std::string> left_out;
   Semaphore pieces{loop, 64};                 // limits the data transfers of up to 1 MiB in flight
   Semaphore comparing{loop, kFilesInFlight};  // limits the names being compared at once
 

@@ -8,10 +8,13 @@ namespace shoal::api_internal::mirror {
 
 // What earlier rounds have left in the source and the target.
 struct Start {
-  uint64_t base = 0, base_copy = 0;  // the newest snapshot that source and target share, by number in each; 0 if none
+  // The newest snapshot that both sides have: its number in the source (`base`) and in the target (`base_copy`). Both
+  // are 0 if there is none.
+  uint64_t base = 0, base_copy = 0;
   std::vector<uint64_t> unfinished;  // the source's later snapshots, from unfinished rounds, newest first
-  std::optional<Snapshot> orphan;    // the target's newest copy, if the source has lost that snapshot
-  bool empty = false;                // the target has no names
+  // The target's newest verified snapshot, if the source snapshot that it was copied from no longer exists.
+  std::optional<Snapshot> orphan;
+  bool empty = false;  // the target has no names
 };
 
 // Creates the target directory if it is missing, locks it, and loads the lists of both sides' mirror snapshots into

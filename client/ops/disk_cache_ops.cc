@@ -1,4 +1,4 @@
-// What a mount asks about the cache on this machine's disk.
+// The engine's entry points for the disk cache, through which a mount serves the `shoal cache` commands.
 #include "client/disk_cache/disk_cache.h"
 #include "client/ops/engine_impl.h"
 

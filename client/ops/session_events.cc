@@ -97,8 +97,8 @@ void EngineImpl::HearMode(Request request) {
   if (Status parsed = request.Parse(notice); !parsed) return request.AnswerError(parsed.error());
   if (notice.has_spacious()) core.space.Hear(notice.spacious());
   core.shares_chunks |= notice.shares_chunks();
-  // When erasure coding is first enabled, flush the buffered writes (below), so that they get permission to write their
-  // chunks before those chunks are erasure-coded.
+  // When erasure coding is first enabled, flush the buffered writes (below). The client thereby gets permission to
+  // write their chunks before the metaserver starts to erasure-code those chunks.
   const bool first_code = notice.has_codes() && !std::exchange(core.has_codes, true);
   if (notice.read_only()) {
     Status refusal = Fail(ErrorCode::kReadOnly, "the file system is read-only: " + notice.reason());

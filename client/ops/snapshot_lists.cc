@@ -34,8 +34,8 @@ Task<Result<pb::ListSnapshotsResponse>> SnapshotLists::Ask(const Cred& cred, Ino
 
 Task<Result<InodeId>> SnapshotLists::Find(const Cred& cred, InodeId directory) {
   if (numbers_.IsVirtual(directory)) co_return Fail(ErrorCode::kNotFound);
-  // Every path through `.snapshots` comes here, and there may be thousands of snapshots. One proves that the directory
-  // exists, so first ask only for the one that was last looked up.
+  // `.snapshots` exists if the directory is in at least one snapshot. Listing thousands of snapshots on every lookup
+  // would be slow, so first ask only for the snapshot that was last looked up, and list all only if that fails.
   for (std::string name = last_entered_;; name.clear()) {
     Result<pb::ListSnapshotsResponse> found = co_await Ask(cred, directory, name, 0);
     if (found && found->entries_size() > 0) break;

@@ -71,7 +71,8 @@ Status Succession::LoadRecord(Journal::Inherited record, Inheritance* inheritanc
     case RecordKind::kUnstable: LoadUnstable(std::move(entry)); break;
     case RecordKind::kUnheard: LoadUnheard(std::move(entry)); break;
     default:
-      core_.journal->Detach();  // or destroying the loaded entries would remove them from the journal
+      // Detach first. Otherwise destroying the entries loaded so far would delete their records from the journal.
+      core_.journal->Detach();
       return Fail(ErrorCode::kNotSupported, "the mount's journal has an unknown record: mount again");
   }
   return {};
@@ -91,9 +92,9 @@ void Succession::LoadFile(JournalEntry entry) {
   state->cred.uid = static_cast<uint32_t>(record.uid);
   state->cred.gid = static_cast<uint32_t>(record.gid);
   state->Attach(core_.options.journal, std::move(entry));
-  // The journal may say that the file's mmap pages date from a lost lease, and must be checked before they are written.
-  // Begin a dummy invalidation of the pages. Load ends it, which clears that check, unless a real invalidation for a
-  // lost lease has begun by then.
+  // The journal may flag the file's mmap pages as dating from a lost lease, which forces a check before they are
+  // written. Ending an invalidation of the pages clears that flag, so begin a dummy invalidation here, which Load ends.
+  // The flag stays if a real invalidation for a lost lease has begun by then.
   state->lease.BeginDrop();
   core_.states[state->inode] = state;
   files_.emplace_back(core_, state);
@@ -146,7 +147,8 @@ void Succession::Prepare(const StatePtr& state) {
   if (discards > 0) parts_.leases.Discard(state);
   for (int i = 0; i < discards; ++i) state->lease.EndDiscard();
   if (state->IsClean()) return;
-  state->stored_by_mapping = true;  // assume so, because the journal does not say whether mmap was used
+  // Assume that the file was written through mmap, because the journal does not record whether it was.
+  state->stored_by_mapping = true;
   core_.to_write.insert(state);
   state->opens.Add();
   dirty_.push_back(state);
@@ -178,9 +180,9 @@ Task<Status> Succession::CatchUp() {
   co_return all;
 }
 
-// Returns whether the file's change counter on the metaserver (`now`) is higher than the journal's only because the
-// mount's previous process wrote this new file. It reported the file's size in the background, and perhaps renamed it,
-// and the journal's counter includes neither.
+// Returns whether the file's change counter on the metaserver (`now`) exceeds the journal's only because of this
+// mount's own work. That happens with a new file: the mount's previous process reported its size in the background, and
+// perhaps renamed it, without raising the counter in the journal.
 static bool WasCommitted(const InodeState& state, const pb::Attr& now) {
   const bool only_own = now.foreign_change() != 0 && now.foreign_change() <= state.attr.change;
   return only_own && now.change() > state.attr.change && state.attr.size == 0 && now.size() > 0 &&
@@ -188,9 +190,9 @@ static bool WasCommitted(const InodeState& state, const pb::Attr& now) {
 }
 
 // Returns whether the file's change counter on the metaserver (`now`) is one above the journal's only because this
-// client's session expired. The metaserver then assumes that the client wrote the file, and sets mtime equal to ctime.
-// Equal times rule out the other cause of such a rise: an operation of ours that was resent after another client's
-// change.
+// client's session expired. On expiry the metaserver assumes that the client wrote the file: it raises the counter and
+// sets mtime equal to ctime. The counter can also rise by one if an operation of ours was resent after another client's
+// change, but then the two times differ.
 static bool WasPresumedWritten(const InodeState& state, const pb::Attr& now) {
   const bool only_own = now.foreign_change() != 0 && now.foreign_change() <= state.attr.change;
   return only_own && now.change() == state.attr.change + 1 && now.size() == state.attr.size &&

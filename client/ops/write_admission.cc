@@ -103,7 +103,8 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
   }
   opens_.GotData(*state);
   state->uncommitted.AddEditor(handle.cred().uid);
-  // The kernel writes mmap pages through any handle, so record all users who opened the file to write as editors.
+  // The kernel writes mmap pages back through an arbitrary handle, so the real writer is unknown. Record every user who
+  // opened the file for writing as having changed it.
   if (how.mapped) {
     for (const uint32_t uid : state->write_openers) state->uncommitted.AddEditor(uid);
   }

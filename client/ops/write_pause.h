@@ -1,4 +1,4 @@
-// WritePause: the client's side of PAUSE_WRITES.
+// WritePause: holds back this client's writes while the metaserver takes a snapshot (PAUSE_WRITES).
 #pragma once
 
 #include <unordered_set>
@@ -7,10 +7,10 @@
 
 namespace shoal::client {
 
-// Holds back this client's writes while the metaserver records a snapshot. Once the client has answered the HOLD step
-// of PAUSE_WRITES, the metaserver has every change that programs were told is done. The client then changes no chunk
-// until the metaserver grants it anew, even if the pause ends by timeout. Files that the request exempts are not
-// flushed, and stay writable.
+// Holds back this client's writes while the metaserver records a snapshot. The client answers the HOLD step of
+// PAUSE_WRITES only when the metaserver has every change that was acknowledged to programs. After that, the client
+// needs a new permission from the metaserver to write any chunk, even if the pause ends by timeout. Files that the
+// request exempts are not flushed, and stay writable.
 // Owner: EngineImpl; lives on its loop. Errors go to the metaserver, which tries again.
 class WritePause {
  public:

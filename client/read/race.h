@@ -10,7 +10,7 @@ namespace shoal::client {
 // One attempt to read the range from a single replica or erasure-coded part.
 struct Reader::Turn {
   size_t which;
-  SteadyTime moved;                          // when bytes of its answer, or of answers ahead of it, last arrived
+  SteadyTime moved;  // When bytes of this attempt's reply, or of replies ahead of it on the connection, last arrived.
   std::shared_ptr<Connection> connection{};  // null until connected
   // Byte counts of the connection: `received` at the last check, and `due` an upper estimate of the count at which this
   // attempt's answer will be complete.
@@ -41,15 +41,17 @@ struct Reader::Race {
   WaitList changed;
   std::vector<std::shared_ptr<Turn>> turns;
   size_t running = 0;
-  Buffer bytes;  // of the winner
+  Buffer bytes;  // the data from the first attempt that succeeded
   bool won = false;
   bool abandoned = false;
   SteadyTime trial_began{};  // when a second replica was tried because the first was slow (SlowReads)
   std::vector<std::pair<size_t, Error>> failures;
 
   // The remaining fields are for reads of erasure-coded parts.
-  bool is_input = false;            // the bytes feed a StripeReader's decoding, which verifies them itself
-  std::vector<uint64_t> checksums;  // if `is_input`, those sent with the bytes; else the writer's, if known
+  bool is_input = false;  // the bytes feed a StripeReader's decoding, which verifies them itself
+  // The checksums of the blocks. If `is_input`, the ones that the chunkserver sent with the bytes. Otherwise the ones
+  // recorded when the part was written, if known, against which the bytes are verified.
+  std::vector<uint64_t> checksums;
   bool decoding = false;
   std::optional<Error> undecoded;
 };

@@ -5,9 +5,9 @@
 
 namespace shoal::client {
 
-// Decides when a slow read is also sent to a second server, as a trial. Either the server's link is slow, or this
-// client's own, which more requests would only load further. If the trial overtakes the first request, the first server
-// is avoided. Otherwise no trial follows for kResultLasts.
+// Decides when a slow read is also sent to a second server, as a trial. The trial shows whose link is slow. If it
+// overtakes the first request, the first server is slow, and is avoided. Otherwise this client's own link is slow, and
+// more requests would only add load, so there is no further trial for kResultLasts.
 class SlowReads {
  public:
   static constexpr Duration kTrialAfter = 750ms;

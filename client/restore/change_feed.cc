@@ -13,7 +13,7 @@ namespace shoal {
 // One reader of a feed. Owner: its ChangeFeed; used on the caller's thread.
 struct api_internal::FeedState {
   std::shared_ptr<Shared> shared;
-  pb::ReadFeedRequest request;  // for the next page
+  pb::ReadFeedRequest request;  // the request that will fetch the next page of events
   std::deque<ChangeEvent> pending;
   std::string cursor;  // the position after the last event returned
   FileTime complete_since{};

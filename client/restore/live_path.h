@@ -13,7 +13,7 @@ namespace shoal::api_internal {
 struct LivePath {
   std::vector<std::string> names;
   std::vector<InodeId> directories;  // the root, then the inode of each leading name that is a directory
-  bool blocked = false;              // the name after those exists, but is not a directory
+  bool blocked = false;              // the first name that is not in `directories` exists, but is not a directory
 
   size_t depth() const { return directories.size() - 1; }
   bool IsDirectory() const { return depth() == names.size(); }

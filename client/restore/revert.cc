@@ -1,4 +1,5 @@
-// FileSystem::Restore and Undo: find the snapshot, take another, and revert what differs between the two.
+// FileSystem::Restore and Undo. They find the snapshot to go back to, take a backup snapshot of the present state, and
+// revert the differences between the two.
 #include <algorithm>
 #include <ctime>
 
@@ -14,8 +15,8 @@ namespace {
 // The state of one Restore or Undo call. Shared by the caller and the task that does the work.
 struct RevertWork : TreeWork {
   std::string path;
-  std::string snapshot;           // of Restore
-  std::optional<UndoScope> undo;  // of Undo
+  std::string snapshot;           // the snapshot to restore; set only by Restore
+  std::optional<UndoScope> undo;  // whose changes to revert; set only by Undo
   bool dry_run = false;
   RevertSource source;
   pb::SnapshotInfo backup;  // the snapshot taken before reverting; its number is 0 if there is none

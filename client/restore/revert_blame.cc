@@ -23,9 +23,13 @@ class UndoJudge {
   static constexpr size_t kNone = TreePlan::kNone;
   // What the user did to a name since Undo's start time, and what others did since the snapshot.
   struct Blamed {
-    std::optional<bool> removed;  // whether the user removed it; unset if nobody did, except with its directory
+    // Whether the name was removed by the user whose changes are undone. Unset if no removal of the name itself is
+    // recorded, as when it vanished with its directory.
+    std::optional<bool> removed;
     bool named = false, edited = false, edited_by_others = false;
-    bool copied = false;  // it, or a directory above it, has replaced a directory that others had changed
+    // This directory, or one above the name, has replaced a directory of the same name in which other users had made
+    // changes.
+    bool copied = false;
   };
   struct Inode {
     std::vector<size_t> names;  // indexes in plan_.names, of its old and its current names
@@ -33,7 +37,7 @@ class UndoJudge {
   };
   // Names whose files refer to each other, so that a mix of old and new ones is corrupt.
   struct Unit {
-    bool is_repository = false;  // else a database with its journals
+    bool is_repository = false;  // true: a version-control repository; false: a database and its journals
     std::vector<size_t> names;
   };
 
@@ -139,7 +143,8 @@ bool UndoJudge::MayRevert(const TreePlan::Name& name, const Blamed& blamed) cons
   return !name.to_inode || (blamed.named && MayGo(name));
 }
 
-// Returns whether leaving this name unreverted leaves a change of the user's in place, which is a conflict.
+// Returns whether the user whose changes are undone has changed this name. If such a name can't be reverted, it is
+// reported as a conflict.
 bool UndoJudge::Concerns(const TreePlan::Name& name, const Blamed& blamed) const {
   if (name.KeepsDirectory() || (name.SameType() && !name.BothDirectories() && !name.differs)) return false;
   if (blamed.named || blamed.edited) return true;

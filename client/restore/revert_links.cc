@@ -68,7 +68,9 @@ Task<Status> LinkPlanner::KeepItself(TreePlan::File& file) {
 
 Task<Status> LinkPlanner::KeepAnEqual(TreePlan::File& file) {
   if (file.kept) co_return Status{};
-  for (size_t index : file.names) {  // keep an equal file at one of its names, such as an earlier restore's clone
+  // If one of the file's names already holds an equal file, such as a clone made by an earlier restore, reuse that
+  // inode.
+  for (size_t index : file.names) {
     const TreePlan::Name& name = plan_.names[index];
     if (!name.SameType() || name.differs) continue;
     Present& present = present_.at(name.to_inode);

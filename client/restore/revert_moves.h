@@ -28,7 +28,8 @@ class DirectoryMoves {
   Shared& shared_;
   std::unordered_map<InodeId, client::Attr> missed_;
   std::unordered_set<InodeId> crossing_;
-  std::unordered_map<InodeId, InodeId> quotas_;  // answers of QuotaOver
+  // Caches QuotaOver: maps a directory to the nearest directory at or above it that has a quota.
+  std::unordered_map<InodeId, InodeId> quotas_;
 };
 
 }  // namespace shoal::api_internal

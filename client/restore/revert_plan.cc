@@ -40,8 +40,11 @@ class DifferenceFinder {
   const DirectoryMoves& moves_;
   TreePlan& plan_;
   TreeDiff diff_;
-  std::unordered_map<InodeId, size_t> awaited_;  // directories whose name in `to` is still to be found
-  // Indexes in plan_.names of directories that are not paired yet.
+  // Directories that are known to have moved, but whose new name has not been found yet. Maps the inode to its index in
+  // plan_.directories.
+  std::unordered_map<InodeId, size_t> awaited_;
+  // Directories seen so far only in the snapshot (removed_) or only in the later state (added_). Maps the inode to its
+  // index in plan_.names. An inode that turns up in both was renamed.
   std::unordered_map<InodeId, size_t> removed_, added_;
   std::vector<size_t> found_;        // indexes of newly found directory names, to be checked for moves
   std::vector<size_t> came_, went_;  // indexes of names whose directory was moved here (came_) or away (went_)

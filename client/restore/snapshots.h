@@ -9,7 +9,8 @@
 namespace shoal::api_internal {
 
 // Returns the snapshots that contain `directory`, oldest first. A non-empty `name` selects only the snapshot of that
-// name. With `names_only`, the directory's owner also gets the snapshots in which it may not enter the directory.
+// name. If `names_only` is set and the caller owns the directory now, the result also includes, without attributes, the
+// snapshots in which the caller had no access to it.
 Task<Result<std::vector<pb::SnapshotInfo>>> SnapshotsOver(Shared& shared, InodeId directory, std::string name = {},
                                                           bool names_only = false);
 // Takes a snapshot of `directory`. If `name` is empty, the metaserver chooses a name. `timeout` limits the metaserver's

@@ -57,7 +57,9 @@ class Removals {
     return found == of_directories_.end() ? nullptr : found->second;
   }
 
-  using Removal = std::tuple<uint64_t, uint32_t, uint64_t, std::string_view>;  // process, step, directory, name
+  // Identifies a removal: the process, its Remover::step (equal for removals with no other work between them), the
+  // directory's inode, and the name.
+  using Removal = std::tuple<uint64_t, uint32_t, uint64_t, std::string_view>;
   static Removal RemovalOf(const TrashedName& one, std::string_view name) {
     return {one.was.remover().process(), one.was.remover().step(), one.was.directory(), name};
   }
@@ -104,8 +106,9 @@ bool Removals::IsTemporaryItself(const TrashedName& one, bool last_run) const {
     return !(same_process && above->step() == remover.step()) &&
            !by_writers_.contains(RemovalOf(one, DatabaseOf(name)));
   if (same_process || remover.writing_since_ns() == 0) return false;
-  // A name that does not look temporary counts as temporary only if another process removed its directory or other
-  // files.
+  // An ordinary-looking name, removed by a process that had been writing, is still temporary in two cases. Either
+  // another process removed its directory, and the undelete has no start time (`last_run`). Or the file was the
+  // process's own short-lived one, and only other processes removed ordinary files.
   return (above && last_run) || (WasRemoversOwn(one) && !suspects_.empty() && !suspects_.contains(remover.process()));
 }
 

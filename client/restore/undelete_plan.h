@@ -14,9 +14,12 @@ struct TrashedName {
   pb::RemovedName was;
   bool is_directory = false;
   bool directory_removed = false;
-  bool at_path = false, below_path = false;  // relative to the requested path; neither is set for its ancestors
+  // Whether the name was at, or below, the path that is to be undeleted. Both are false for that path's ancestors.
+  bool at_path = false, below_path = false;
   int64_t made_ns = 0, modified_ns = 0;
-  bool in_repository = false, temporary = false;  // see temporary_files.h
+  // Whether the name was inside a directory such as .git, and whether it was a program's temporary file, which undelete
+  // skips by default (temporary_files.h).
+  bool in_repository = false, temporary = false;
   uint32_t mode = 0, uid = 0, gid = 0;
 
   int64_t removed_ns() const { return id.removed_ns(); }
@@ -52,9 +55,10 @@ class UndeletePlan {
   void AddNamesOfLiveDirectories();
   // Adds steps, recursively, for the contents of the directories among steps[first] and the later steps.
   void AddTrees(size_t first);
-  // Returns the indexes of the steps to carry out, latest removal first. Directories thus precede their contents. Also,
-  // an interrupted undelete leaves no pause between the remaining removals, which a retry would take for the start of
-  // the series. Counts in `left` the names skipped because another file has them, or because they were removed earlier.
+  // Returns the indexes of the steps to carry out, latest removal first, so that directories precede their contents.
+  // This order also lets a retry finish an interrupted undelete: it finds a series of removals by the pauses between
+  // them, and restoring from the end creates no new pause. Counts in `left` the names skipped because another file has
+  // them, or because they were removed before the series.
   std::vector<size_t> Choose(UndeleteResult& left) const;
 
   // Returns the number of temporary files that Choose leaves out.

@@ -30,9 +30,10 @@ Task<Status> HandIn(std::shared_ptr<Connection> connection, const pb::OpenSessio
     if (!reply) co_return Fail(std::move(reply).error());
     if (reply->txn && request.done_size() > 0) executed.push_back({request.done(0).txn(), above, reply->txn});
   }
-  // If a reply had a transaction number, the metaserver has executed that message's changes again under it, so keep
-  // them until that transaction is durable. Renumber them only after the last reply: had the connection broken, the
-  // next attempt would have needed the old numbers. Go backwards, since renumbering only raises numbers.
+  // A reply with a transaction number means that the metaserver has executed that message's changes again, in that
+  // transaction. Give the changes this new number, so that they are kept until it is durable. Do so only after the last
+  // reply, because a retry after a broken connection needs the old numbers. Go backwards, so that a raised number can't
+  // fall into a range that is still to be renumbered.
   for (const Executed& part : executed | std::views::reverse)
     unsynced->Renumber(part.first - 1, part.last + 1, part.txn);
   LogWarning("the metaserver lost the latest changes, as after a power failure: repeated {} of them", count);

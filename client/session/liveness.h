@@ -37,7 +37,8 @@ class Liveness {
   // Returns whether the round trip to the metaserver takes at least 2 ms, which is longer than a program usually
   // computes between two file system calls.
   bool IsFar() const { return trip_.shortest() >= kFar; }
-  // Returns whether the round trip takes under 400 us, which is less than reading a few small files from memory.
+  // Returns whether the round trip to the metaserver takes under 400 us, which is less time than a program needs to
+  // read a few small cached files.
   bool IsNear() const { return trip_.shortest() < kNear; }
 
   // Returns the longest pause between two KEEP_ALIVE requests.

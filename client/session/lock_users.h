@@ -76,7 +76,9 @@ class LockUsers {
   std::map<uint64_t, User> handles_;
   uint64_t last_handle_ = 0;
   uint64_t last_inherited_ = 0;
-  std::set<std::tuple<bool, uint64_t, uint64_t>> locks_;  // flock, owner, handle
+  // One entry per lock holder: whether the lock is from flock(2) rather than fcntl(2), its owner, and the handle
+  // through which it was taken.
+  std::set<std::tuple<bool, uint64_t, uint64_t>> locks_;
   // Maps each process that has lost fcntl locks to the highest handle number at that time. Handles up to that number
   // fail when that process uses them.
   std::map<uint32_t, uint64_t> lost_processes_;

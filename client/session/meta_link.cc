@@ -121,7 +121,7 @@ void MetaLink::EndedOn(Connection& connection, const Error& why) {
   if (connection.closed()) return;  // another caller has already handled the session's end
   Ended();
   connection.Close(why);
-  LoseLeases();  // don't wait for the next session, which may be long in coming
+  LoseLeases();  // Give up the leases now, not when the next session opens, which may take a long time.
 }
 
 void MetaLink::Abandon() {

@@ -49,7 +49,7 @@ class MetaLink {
 
   SessionState state() const { return state_; }
   bool closed() const { return state_ == SessionState::kClosed; }
-  uint64_t session() const { return session_; }  // 0: there is none to resume
+  uint64_t session() const { return session_; }  // Returns the session's id, or 0 if there is no session to resume.
   const std::string& client_uuid() const { return client_uuid_; }
   Liveness& liveness() { return liveness_; }
   const Liveness& liveness() const { return liveness_; }

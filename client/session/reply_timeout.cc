@@ -24,7 +24,7 @@ class Watcher {
         busy_at_(busy_at),
         since_(std::chrono::steady_clock::now()) {
     if (from == CountsFrom::kArrival) {
-      const Connection::Sent sent = connection.sent();  // a system call
+      const Connection::Sent sent = connection.sent();  // costs a system call, so do it only in this mode
       sent_ = sent.queued;
       last_ = std::min(sent.queued, sent.acknowledged);
     } else {

@@ -11,8 +11,8 @@
 namespace shoal::client {
 namespace {
 
-// Limit on unanswered asynchronous requests; further operations wait for their reply. It does not apply if the round
-// trip to the metaserver is long.
+// The most asynchronous requests that may be unanswered. Beyond that, operations become synchronous: each waits for its
+// own reply. The limit is ignored if the round trip to the metaserver is long.
 constexpr size_t kMaxEarly = 128;
 
 // Returns whether this request discards file data. `method` must have the trait kMayDiscard.
@@ -117,7 +117,8 @@ Task<Result<Reply>> RequestSender::Send(pb::Method method, google::protobuf::Mes
     if (queued && !reads_.TryAcquire()) co_await reads_.Acquire();
     Result<Reply> reply = co_await Attempts(method, request, caller, kind, nullptr, try_time, losses, lock_losses);
     if (queued) reads_.Release();
-    if (kind != CallKind::kUnqueued) waits_.Note(method, {}, began);  // kUnqueued may wait long for locks
+    // Leave kUnqueued calls out of the record of slow requests, since they may wait long for file locks.
+    if (kind != CallKind::kUnqueued) waits_.Note(method, {}, began);
     co_return reply;
   }
   const uint64_t early = kind == CallKind::kEarly ? early_.Add(Now(), slots_.epoch()) : 0;

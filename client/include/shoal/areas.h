@@ -13,9 +13,10 @@ namespace shoal {
 // The trash setting that applies to a path, and the size of that trash.
 struct TrashInfo {
   bool on = false;
-  std::string directory;  // the one with the setting, from the file system's root; empty if none has one
+  // The directory whose trash setting applies, as a path from the file system's root; empty if there is none.
+  std::string directory;
   std::chrono::seconds keep{0};
-  uint64_t names = 0;  // in its trash
+  uint64_t names = 0;  // the number of removed names in that directory's trash
   uint64_t bytes = 0;
 };
 
@@ -25,7 +26,7 @@ struct TrashEntry {
   FileInfo info;
   FileTime removed{}, expires{};
   uint32_t removed_by = 0;
-  bool replaced = false;           // by a rename
+  bool replaced = false;           // the name was replaced by a rename, rather than unlinked
   bool directory_removed = false;  // its directory is in the trash, too
 };
 
@@ -47,8 +48,9 @@ struct UndeleteResult {
 
 // Says whether Undelete also restores journals, lock files and the like, which programs had removed themselves.
 struct TemporaryFiles {
-  bool wanted = false;  // restore them too; an old journal can then make its database lose data
-  uint64_t left = 0;    // set by Undelete: how many of them stay in the trash
+  // If true, restore the temporary files too. A database may lose data if its old journal is restored.
+  bool wanted = false;
+  uint64_t left = 0;  // set by Undelete: the number of temporary files that it left in the trash
 };
 
 // A directory's quota and usage. The usage excludes the directory itself, trash and snapshots.
@@ -59,7 +61,7 @@ struct QuotaInfo {
   uint64_t inode = 0;     // of `directory`
   uint64_t max_bytes = kUnlimited, max_files = kUnlimited;
   uint64_t bytes = 0;  // the sizes of the regular files
-  uint64_t files = 0;  // of all types
+  uint64_t files = 0;  // the number of files of all types
   uint64_t directories = 0;
   // Time until a limit is reached at the recent rate; unset if usage is not growing.
   std::optional<std::chrono::seconds> full_in;
@@ -69,9 +71,10 @@ struct QuotaInfo {
 struct SnapshotInfo {
   std::string name;
   FileTime created{};
-  bool inherited = false;  // it was taken of a directory above
+  bool inherited = false;  // the snapshot was taken of an ancestor of this directory
   bool scheduled = false;
-  uint64_t bytes = 0;  // of data that was replaced or removed before the next snapshot, not counting copies
+  // The size of the snapshot's data that was replaced or removed before the next snapshot, not counting replication.
+  uint64_t bytes = 0;
 };
 
 // How often snapshots of a directory are taken automatically, and how long each is kept.
@@ -87,7 +90,7 @@ struct Change {
     kAdded,
     kRemoved,
     kModified,  // content or attributes changed; a directory's entries and times don't count
-    kConflict,  // only from Undo
+    kConflict,  // reported only by Undo: a change of the user's that it could not revert
   };
   Kind kind = Kind::kModified;
   FileType type = FileType::kRegular;
@@ -105,8 +108,8 @@ struct RevertResult {
 struct MirrorResult {
   std::string snapshot;  // the snapshot that source and target now both have
   FileTime created{};    // when the source's snapshot was taken
-  uint64_t files = 0;    // made, changed or removed
-  uint64_t bytes = 0;    // sent
+  uint64_t files = 0;    // the number of files created, changed or removed in the target
+  uint64_t bytes = 0;    // the number of bytes sent to the target
 };
 
 }  // namespace shoal

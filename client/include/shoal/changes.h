@@ -33,9 +33,11 @@ struct ChangeEvent {
     kCreated = 1,    // a new file, directory or other inode, which is empty
     kLinked = 2,     // a new name for an existing file, from link(2) or an undelete
     kRemoved = 3,    // a name was removed, or replaced by the rename in the next event
-    kRenamed = 4,    // from `old_path`, with all below it
+    kRenamed = 4,    // `old_path` was renamed to `path`; a directory's contents move with it
     kExchanged = 5,  // `path` and `old_path` have changed places; `inode` is at `path` now
-    kMovedIn = 6,    // from outside the tree, replacing what had the name; its contents get no events
+    // Moved to `path` from outside the followed tree, replacing anything of that name. There are no events for the
+    // contents of a directory that is moved in.
+    kMovedIn = 6,
     kMovedOut = 7,
     kModified = 8,     // a client has begun to change the content; more writes may follow without an event
     kClosed = 9,       // the writing client has finished, or died
