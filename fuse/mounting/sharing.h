@@ -25,7 +25,7 @@ std::string SharingName(const std::string& cluster, const MountOptions& options)
 // What a process that shares its FUSE file system tells a new mount about it.
 struct SharedFacts {
   std::string device;
-  bool has_top = false;  // the kernel's root has a single entry that is mounted in its place (attach.h)
+  bool has_top = false;  // the FUSE root has one subdirectory, which is mounted in its place (see attach.h)
 };
 
 // Elects one process on the machine to serve the mounts with the same `name`. That process binds the name as an

@@ -84,14 +84,14 @@ class CachedNames {
   }
   // The effect of a rename on the names that the kernel may have cached.
   struct Change {
-    bool moved = false;     // a possibly cached entry has moved, and is now cached under its new name
-    bool replaced = false;  // the target name may have been cached, and its old entry is replaced
+    bool moved = false;     // the renamed entry may be cached, now under its new name
+    bool replaced = false;  // the kernel may have cached the entry that the rename replaced
   };
   // Updates the tracked names for a rename. With `exchange`, both names stay.
   Change Move(InodeId from, const std::string& name, InodeId to, const std::string& new_name, bool exchange) {
     bool moved = Remove(from, name), replaced = Remove(to, new_name);
-    // Treat a name that is being expired as still cached: the expiry blocks until this rename ends, and then misses the
-    // entry, which has another name by then.
+    // A name that the mount is invalidating in the kernel still counts as cached: the invalidation blocks until this
+    // rename ends, and then misses the entry, which has another name by then.
     moved |= IsExpiring(from, name), replaced |= IsExpiring(to, new_name);
     const bool cached = moved || (exchange && replaced);
     if (cached) Insert(to, new_name);
@@ -100,9 +100,9 @@ class CachedNames {
     if (cached && exchange) Prolong(from, Until(to));
     return {cached, replaced};
   }
-  // Returns the names that the kernel must revalidate because another client is changing `directory`, and makes Add
-  // refuse new ones there for the time kShared. Expire the returned names and call this again until it returns none,
-  // then call Expired.
+  // Returns the names in `directory` that the kernel must revalidate because another client is changing it. For the
+  // duration kShared, Add then lets the kernel cache no new names there. The caller must invalidate the returned names,
+  // repeat this call until it returns none, and then call Expired.
   std::vector<std::string> Take(InodeId directory, Time now) {
     if (shared_until_.size() >= sweep_at_) {
       std::erase_if(shared_until_, [now](auto& one) { return one.second <= now; });
@@ -119,8 +119,8 @@ class CachedNames {
     names_.erase(it);
     return names;
   }
-  // Lets the kernel cache names of `directory` again at once. Take forbids that for a while, so call this after a Take
-  // that was not caused by another client's change.
+  // Ends the ban on caching names in `directory` that Take has started. Call it if the reason for that Take was not
+  // another client's change.
   void Unshare(InodeId directory) { shared_until_.erase(directory); }
   void Expired(InodeId directory) {
     expiring_.erase(directory);

@@ -30,7 +30,9 @@ struct LedgerHeader {
   uint64_t magic = 0;  // 0 if records could not be saved, so that the ledger is unusable
   uint32_t version = 0;
   uint32_t shared = 0;
-  off_t texts = 0;  // offset of the strings in kFactTexts; alternates between two places, so that an update is atomic
+  // The offset in the memfd of the mount's saved strings (kFactTexts). It alternates between two places, so that an
+  // update is atomic.
+  off_t texts = 0;
   std::array<uint64_t, kFactTexts.size()> sizes{};  // the length of each of those strings
 };
 

@@ -16,34 +16,34 @@
 
 namespace shoal::fuse {
 
-// The types of the records that a mount keeps in shared memory for its next worker process, each with the class that
-// writes it. Other versions of this program read the records, so a change to a kind or its body needs a new ledger
-// version, and code that still reads the old one.
+// The types of the records that a mount keeps in shared memory for its next worker process. Other versions of this
+// program read the records, so a change to a kind or its body needs a new ledger version, and code that still reads the
+// old one.
 enum class RecordKind : uint32_t {
   kFree = 0,
-  kNode = 1,        // Nodes
-  kNumbering = 2,   // Nodes
-  kName = 3,        // CachedNames
-  kPlace = 4,       // DirectoryMoves
-  kPaged = 5,       // KernelFiles
-  kDead = 6,        // DirectoryMoves
-  kRemoved = 7,     // Removed
-  kShared = 8,      // KernelFiles
-  kFollowed = 9,    // KernelFiles
-  kFile = 10,       // MountFs
-  kDirectory = 11,  // MountFs
-  kLockOwner = 12,  // MountFs
-  kRequest = 13,    // Unanswered
+  kNode = 1,        // a FUSE node id that the kernel holds, with its inode and lookup count (see Nodes)
+  kNumbering = 2,   // the next node id for an inode that needs a new one, and its generation (see Nodes)
+  kName = 3,        // a name that the kernel may have cached (see CachedNames)
+  kPlace = 4,       // a directory's parent and name, as last reported to the kernel (see DirectoryMoves)
+  kPaged = 5,       // a file whose pages the kernel may have cached (see KernelFiles)
+  kDead = 6,        // the node id of a directory that the kernel has marked as removed (see DirectoryMoves)
+  kRemoved = 7,     // the attributes of a deleted inode that the kernel may still use (see Removed)
+  kShared = 8,      // an open file that other mounts can change (see KernelFiles)
+  kFollowed = 9,    // an open file whose size the mount polls, as other mounts may change it (see SizeFollower)
+  kFile = 10,       // an open file handle (see MountFs)
+  kDirectory = 11,  // an open directory handle (see MountFs)
+  kLockOwner = 12,  // a FUSE lock owner that may hold locks through an open file handle (see MountFs)
+  kRequest = 13,    // a FUSE request that has not been answered yet (see Unanswered)
 };
 
 // The settings of a mount that a new worker process needs to take it over. All except `key` are fixed at mount time.
 struct MountFacts {
   std::string mountpoint, subdir, device, cluster;
   std::string init;      // the kernel's INIT request
-  std::string flags;     // the result of KernelFlags for the mount's options
+  std::string flags;     // the mount's kernel options that change what programs may do (see KernelFlags)
   std::string key;       // the cluster key in use, in the format of a key file
   bool shared = false;   // several mount points can share this file system (sharing.h)
-  bool has_top = false;  // a hidden subdirectory stands in for the root (kTopName in attach.h)
+  bool has_top = false;  // the FUSE root has one subdirectory, which is mounted in its place (see attach.h)
 };
 
 // The indices of the descriptors that one worker process of a mount passes to the next (HandoverFds in base/channel.h),
@@ -138,7 +138,7 @@ class Ledger {
   Descriptor memory_;
   bool complete_ = true;
   std::vector<Segment*> segments_;
-  std::array<SizeClass, kClasses> classes_;  // by the logarithm of a slot's size
+  std::array<SizeClass, kClasses> classes_;  // the slots of each size, indexed by log2 of that size
   std::array<std::vector<Record::Slot*>, kKinds> inherited_;
 };
 

@@ -34,7 +34,8 @@ class PinSuspects {
     if (asker == askers_.end()) asker = std::ranges::min_element(askers_, {}, &Asker::until);
     *asker = {thread, now + kWatched};
   }
-  // Records that a search has found a new O_PATH descriptor in `process`, so that all searches cover it for kWatched.
+  // Records that a search of /proc found a new O_PATH descriptor in `process`. For the duration kWatched, every search
+  // then includes that process.
   void Pinned(uint32_t process, SteadyTime now) { holders_[process] = now + kWatched; }
 
   // Returns the widest set of processes that the CPU budgets now allow searching for O_PATH descriptors.
@@ -65,19 +66,19 @@ class PinSuspects {
     return ids;
   }
 
-  // Charges a search that took `work` of CPU time to the budget of its scope. `newest` is the last process id that the
-  // kernel had assigned before the search began.
+  // Charges `work`, the CPU time of a search of /proc, to the budget for searches of that `scope`. `newest` is the last
+  // process id that the kernel had assigned before the search began.
   void Searched(Scope scope, uint32_t newest, Duration work, SteadyTime now) {
     if (scope < Scope::kSuspects) return;
     SteadyTime& next = scope == Scope::kAll ? all_at_ : suspects_at_;
     next = std::max(next, now - kBurst) + work * kTimePerWork;
-    // A process that was still starting up may open its first O_PATH descriptor just after this search. So partial
-    // searches keep covering a new process until the second full search after its start.
+    // A process that is still starting may open its first O_PATH descriptor just after this search of /proc. So a
+    // process counts as new, and partial searches include it, until the second full search after its start.
     if (scope == Scope::kAll) newest_searched_ = std::exchange(newest_last_time_, newest);
   }
 
  private:
-  // Full and partial searches each have a token bucket: a burst of 20 ms of CPU time, then 1% of the elapsed time.
+  // Full and partial searches of /proc each have a CPU budget: a burst of 20 ms, then 1% of the elapsed time.
   static constexpr int kTimePerWork = 100;
   static constexpr Duration kBurst = kTimePerWork * 20ms;
   // How long a thread or process stays a candidate for searches after its last request or new O_PATH descriptor. It is
@@ -90,9 +91,12 @@ class PinSuspects {
     SteadyTime until{};
   };
 
-  SteadyTime all_at_{}, suspects_at_{};  // earliest times of the next search of scope kAll and kSuspects
+  // When the CPU budgets next allow a search of all processes (`all_at_`), and of the likely ones only
+  // (`suspects_at_`).
+  SteadyTime all_at_{}, suspects_at_{};
   std::array<Asker, 16> askers_{};
-  std::unordered_map<uint32_t, SteadyTime> holders_;  // process id -> time until which every search covers it
+  // For each process that recently opened an O_PATH descriptor, the time until which every search includes it.
+  std::unordered_map<uint32_t, SteadyTime> holders_;
   uint32_t newest_searched_ = 0, newest_last_time_ = 0;
 };
 

@@ -27,8 +27,8 @@ class Unanswered {
   void Keep(Record landing);
   void Answered(uint64_t unique) { requests_.erase(unique); }
 
-  // Returns the saved requests of earlier worker processes for which the kernel still waits, oldest first. One may be
-  // truncated; its header has the full length.
+  // Returns the FUSE requests that earlier worker processes saved and the kernel still waits for, oldest first. A large
+  // request may be truncated; its header still states the full length.
   std::vector<std::string> Inherit(int fuse);
 
  private:

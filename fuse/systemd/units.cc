@@ -101,8 +101,8 @@ std::vector<uint32_t> WithChildren(pid_t parent) {
 // Returns whether `unit` is a system service. user@UID.service does not count, as a desktop's terminals run in it.
 bool IsSystemService(const std::string& unit) { return unit.ends_with(".service") && !unit.starts_with("user@"); }
 
-// Returns whether `unit` is a forking service that is still starting, and would end at once if the mount's process left
-// it. A service with RemainAfterExit, such as rc.local's, would not, nor one whose daemon already runs.
+// Returns whether `unit` is a Type=forking service that is still starting, so that systemd would stop it if the mount's
+// process left it. False for a service with RemainAfterExit, such as rc.local's, or whose daemon already runs.
 bool AwaitsDaemon(SystemdBus& bus, const std::string& unit) {
   return bus.Text(unit, "Service", "Type") == "forking" && bus.Text(unit, "Unit", "SubState") == "start" &&
          !bus.Flag(unit, "Service", "RemainAfterExit");
@@ -143,7 +143,7 @@ void MoveToScope(pid_t keeper, const std::string& mountpoint) {
       {"Before", SystemdBus::Words{kMountsTarget}},
       {"TimeoutStopUSec", UINT64_MAX},  // no timeout: the mount gives up by itself when the servers accept no writes
       {"CollectMode", std::string("inactive-or-failed")},
-      // Keep the scope after an OOM kill, since the keeper replaces a killed worker.
+      // Keep the systemd scope after an OOM kill, since the mount's supervisor process replaces a killed worker.
       {"OOMPolicy", std::string("continue")}};
   Status started = bus->StartTransient(scope, kAtOnce, properties);
   properties.pop_back();  // retry without OOMPolicy, which scopes lack before systemd 253

@@ -28,15 +28,17 @@ std::string MountUnitOf(const std::string& mountpoint);
 // mounts, and before the network and the local Shoal servers.
 void MoveToScope(pid_t keeper, const std::string& mountpoint);
 
-// These order the mount's systemd unit to stop after its users, and before the scope of the mount's processes. If the
-// unit does not exist yet, calling PrepareOrder before mounting saves ApplyOrder a reload of systemd.
+// These make systemd stop the mount's unit after the units that use the mount, and before the mount's own processes.
+// PrepareOrder writes the drop-in files; ApplyOrder also puts them into effect. If the unit does not exist yet, calling
+// PrepareOrder before mounting saves ApplyOrder a reload of systemd.
 void PrepareOrder(const std::string& mountpoint);
 void ApplyOrder(const std::string& mountpoint);
 // Removes the drop-in files that PrepareOrder wrote, unless the mount has a unit file. Call it once nothing is mounted
 // there.
 void ForgetOrder(const std::string& mountpoint);
 
-// Applies MoveToScope and ApplyOrder to the mounts of a `keeper` process that an older release started without them.
+// Sets up the systemd shutdown order (MoveToScope, ApplyOrder) for the mounts of the supervisor process `keeper`, which
+// an older release started without that order.
 void AdoptMounts(pid_t keeper, const MountEntry& mount);
 
 // Has systemd start the mount's unit again when its current attempt has ended, unless somebody stops the unit.

@@ -109,8 +109,8 @@ uint64_t ChangeOps::HolderBelow(uint64_t number) const {
   return behind == areas_.snapshots().begin() ? 0 : std::prev(behind)->first;
 }
 
-// Most snapshots may belong to other directories and store few records. So each scan covers twice as many snapshot
-// numbers as the previous one.
+// Reads old inode versions, going from newer snapshots to older ones. Most snapshots may belong to other directories
+// and store few records, so each scan spans twice as many snapshot numbers as the previous scan.
 Task<Result<std::vector<ScannedRecord>>> ChangeOps::ReadHeld(uint64_t oldest, pb::ChangesPlace* place) {
   std::vector<ScannedRecord> records;
   for (uint64_t span = 0; place->holder() >= oldest && records.size() < kChangesInPage; span = 2 * span + 1) {
@@ -154,7 +154,8 @@ Task<Result<TxnId>> ChangeOps::List(CallInfo, const pb::ListChangesRequest& requ
     if (below && any) response.add_inodes(id.value);
   }
   if (place.holder() >= request.from()) *response.mutable_next() = place;
-  CO_TRY(areas_.NeedSnapshot(request.from()));  // if it was deleted meanwhile, the scan may have missed records
+  // Fail if the starting snapshot was deleted meanwhile, since the scan may then have missed records.
+  CO_TRY(areas_.NeedSnapshot(request.from()));
   co_return TxnId();
 }
 

@@ -186,9 +186,9 @@ Task<Result<TxnId>> CreditLedger::GetCredit(CallInfo info, const pb::GetCreditRe
     return {};
   };
   CO_TRY(co_await driver_.Execute(wait, CommitLevel::kLogged, info.deadline));
-  // Grant the share of quota (credit) in a second operation, after the first has waited for the log. The response then
-  // follows the grant quickly, so a recall of that credit seldom reaches the client first. If nothing can be granted by
-  // then, the client asks again.
+  // Grant the share of quota (credit) in a second operation, after the first has waited for its commit. This keeps the
+  // time between grant and response short, so a recall of that credit seldom overtakes the response. If nothing can be
+  // granted by then, the client asks again.
   auto grant = [&](View& view) { return Grant(view, request, *asked_for, needed, &response); };
   co_return co_await driver_.Execute(grant, CommitLevel::kLogged, info.deadline);
 }
@@ -201,7 +201,7 @@ Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, cons
   Session* session = sessions_.Find(SessionId(request.caller().session()));
   if (!session || accounts.empty() || recalls_.contains(session->id)) return {};
   // Grant nothing if the quotas or owners to charge have changed while the request waited, as after a chown. The client
-  // would take the grant for a share of the former owner's limit.
+  // would book the grant against the former owner's limit.
   if (accounts != asked_for) return {};
   const Amount given = request.optional() ? Amount() : needed;
   // Grant more of the quota than was asked for, to save later requests. A client that needs no bytes is creating
@@ -213,9 +213,9 @@ Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, cons
     more.bytes = std::min(more.bytes, (left.bytes - given.bytes) / kShareOfFree);
     more.files = std::min(more.files, (left.files - given.files) / kShareOfFree);
   }
-  // An older client does not track its share of quota (credit) per user and group. Its other users could spend any
-  // surplus, or the share granted for a write that waits for buffer space. So give it no surplus, and stop it from
-  // buffering writes.
+  // An older client does not track its share of quota (credit) per user and group, so one user could spend what was
+  // granted for another: any surplus, or the credit of a write that waits for buffer space. So grant it no surplus, and
+  // stop it from buffering writes.
   if (response->for_owner() && !session->knows_owners) {
     more = {};
     if (given.bytes > 0) mode_.StopBuffering(*session);

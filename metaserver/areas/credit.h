@@ -58,7 +58,8 @@ class CreditLedger {
   struct Recall {
     bool again = false, quotas_changed = false;
   };
-  // Key in `credit_` for a client's share of free quota that it might spend under any quota, user or group.
+  // The key in `credit_` for prepaid quota (credit) that a client may hold in unknown accounts, as after a restart. It
+  // counts against every quota, user and group.
   static constexpr Account kAnyAccount{};
 
   Task<Result<TxnId>> GetCredit(CallInfo info, const pb::GetCreditRequest& request, pb::GetCreditResponse& response);

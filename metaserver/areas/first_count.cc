@@ -18,11 +18,11 @@ namespace {
 constexpr size_t kCountsAtOnce = 4;
 constexpr size_t kAdoptedAtOnce = 64, kOwnersAtOnce = 64;
 
-// The result of walking a quota's tree: the usage that the quota's counters in the same LevelDB snapshot did not
-// include.
+// The result of walking a quota's tree in a LevelDB snapshot: the usage found, minus what the quota's counters already
+// included.
 struct Uncounted {
-  // Whether the quota's initial count was still unfinished in the LevelDB snapshot: of the total, and per user and
-  // group.
+  // Which initial counts were still unfinished in the LevelDB snapshot: the quota's total (`of_quota`), and its usage
+  // per user and group (`of_owners`).
   bool of_quota = false, of_owners = false;
   Usage usage;
   OwnerSums owners;
@@ -84,8 +84,8 @@ class TreeCount {
     return {};
   }
 
-  // Adds to the usage the inodes that have no name or no recorded parent directory, but list this quota in their
-  // record. Collects in `strays` the named ones that don't list it yet.
+  // Counts the inodes that have no name or no recorded parent directory, if their records list this quota. Those that
+  // have a name but don't list the quota yet are collected in `strays`.
   Status CountUnplaced() {
     Cursor orphan(reader_, KeyKind::kOrphan);
     for (; orphan.valid(); orphan.Next()) unplaced_.emplace(orphan.key().number(0));

@@ -24,8 +24,9 @@ namespace {
 
 constexpr Duration kPauseTime = 120s, kSyncTime = 60s;
 constexpr size_t kSnapshotsInOnePause = 256;
-// A snapshot needs the clients that write in its directory to pause, and only one such pause runs at a time. These
-// limit how long a pause that a client stalls may keep other snapshots waiting.
+// A snapshot needs the clients that write in its directory to pause, and only one such pause runs at a time. If a
+// client is slow to pause while other snapshots wait, the attempt ends after kShortTurn. It gets kLongTurn if the
+// request has waited long, or if the other snapshots are stalled too.
 constexpr Duration kShortTurn = 500ms, kLongTurn = 10s;
 // A snapshot request that has waited this long gets one longer attempt (kLongTurn) to pause the writing clients. By
 // then, the session of an unresponsive client has expired.
@@ -39,8 +40,8 @@ Error ForClient(Error error, bool stopping) {
   return error;
 }
 
-// The most snapshots that a user may have who acts through a key borrowed from a mount. The limit is needed because no
-// quota counts snapshot data.
+// The most snapshots per user, for users whose client key was lent by a mount. The limit is needed because no quota
+// counts snapshot data.
 constexpr int kMaxSnapshotsOfUser = 10;
 
 InodeId PathRootOf(const pb::Caller& caller) { return caller.root() ? InodeId(caller.root()) : kRootInode; }
@@ -140,8 +141,8 @@ Task<void> SnapshotMaker::AwaitPause(Pending* pending) {
   if (pending->number) co_return;
   pending->number = Fail(ForClient(pending->number.error(), background_.stopping()));
   if (!pending->blocked_file) co_return;
-  // Name the file that blocked the request in the error. A caller that only flushes was not checked for the right to
-  // manage the directory, and may not be allowed to see the path. So if its key is tied to one user (squashed), give
+  // Add the file that blocked the request to the error message. A flush request needs no right to manage the directory,
+  // so its caller may not be allowed to see the path. So if such a caller's key is tied to one user (squashed), give
   // only the inode number.
   const pb::Caller& caller = pending->order.caller;
   const InodeId root = pending->flush_only && caller.squashed() ? InodeId() : PathRootOf(caller);
@@ -168,9 +169,9 @@ Task<void> SnapshotMaker::Work() {
   working_ = false;
 }
 
-// Returns how long to wait for clients to pause their writes for the snapshots in `batch`, when clients stall `blocked`
-// of its directories. The wait is short (kShortTurn) if other snapshots could proceed. A client that is merely slow may
-// need more, so each request eventually gets one kLongTurn.
+// Returns how long to wait for clients to pause their writes for the snapshots in `batch`. `blocked` is the number of
+// its directories in which a client has not paused yet. The wait is short (kShortTurn) if other snapshots could
+// proceed. A client that is merely slow may need longer, so each request eventually gets one long wait (kLongTurn).
 Duration SnapshotMaker::TurnOf(const Batch& batch, size_t blocked) const {
   const bool others_can_go = blocked < batch.size() || !waiting_.empty();
   if (blocked == 0 || (!others_can_go && deferred_.empty())) return Duration::max();

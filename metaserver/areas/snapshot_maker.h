@@ -50,7 +50,8 @@ class SnapshotMaker {
     bool flush_only = false;
     Result<uint64_t> number;
     SteadyTime queued;
-    // The latest transaction when the request was queued, and the one that recorded the snapshot.
+    // `began` is the latest transaction when the request was queued; `recorded` is the transaction that recorded the
+    // snapshot.
     TxnId began, recorded;
     InodeId blocked_file;  // the file that blocked the request, for the error message
     bool had_long_turn = false;

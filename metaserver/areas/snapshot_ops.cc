@@ -119,7 +119,9 @@ Task<Result<TxnId>> SnapshotOps::Delete(CallInfo info, const pb::DeleteSnapshotR
   };
   CO_TRY(co_await ns_.driver.Execute(mark));
   if (before.area()) Note(info, before, "deleted");
-  const TxnId seen = ns_.commit.submitted();  // wait even if an earlier request marked the snapshot as deleted
+  // Wait until all submitted transactions are durable, since an earlier request may have marked the snapshot as
+  // deleted.
+  const TxnId seen = ns_.commit.submitted();
   CO_TRY(co_await ns_.commit.Wait(seen, CommitLevel::kDurable));
   co_return seen;
 }

@@ -41,7 +41,8 @@ class TrashExpiry {
   const Duration drop_delay_;
   // For each non-empty trash, the removal time of its oldest entry at the last scan; 0: not scanned yet.
   std::map<InodeId, int64_t> oldest_ns_;
-  InodeId resumed_;  // the trash whose last batch was full, so that its next scan resumes from there
+  // The trash whose last batch of deletions was full. Its next scan starts at its oldest remaining entry.
+  InodeId resumed_;
   SteadyTime next_purge_{};
 };
 

@@ -34,9 +34,9 @@ bool IsOnWay(std::string_view a, std::string_view b) {
 
 // The location of a directory from which trash entries were removed.
 struct TrashPlace {
-  bool below = false;     // it is in the tree of the requested directory
-  bool visible = false;   // the caller may list it
-  bool stranded = false;  // a removed ancestor has left the trash, so no path leads here
+  bool below = false;     // this directory is in the tree that the request lists
+  bool visible = false;   // the caller may list this directory
+  bool stranded = false;  // a removed ancestor is no longer in the trash, so no path leads here
   InodeId live;           // the directory itself, or its nearest ancestor that is not removed
   std::string rest;       // the path from `live` to the directory, with a "/" before each name
 };

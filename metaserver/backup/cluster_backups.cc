@@ -287,8 +287,8 @@ Task<Status> ClusterBackups::Distribute(BackupUpload* upload, Servers* failed) {
   }
   // Discard the cached checksums of the tables after a corruption error, since they may be what is wrong.
   if (failure.error().code == ErrorCode::kCorrupt) checksums_.clear();
-  // The backup has failed if no server stored it, or if only servers on the metaserver's machine did while one on
-  // another machine failed.
+  // The backup has failed if no server stored it. It has also failed if all copies are on the metaserver's own machine
+  // because a server on another machine failed.
   const auto here = std::bind_front(&ClusterBackups::IsHere, this);
   if (stored.empty() || (std::ranges::all_of(stored, here) && !std::ranges::all_of(*failed, here))) co_return failure;
   holders_ = stored;
@@ -297,8 +297,8 @@ Task<Status> ClusterBackups::Distribute(BackupUpload* upload, Servers* failed) {
 }
 
 // Deletes the metadata backups that chunkservers no longer need to keep. A server in `spared` keeps its copy even if
-// others now store the backup. The last backup from before a restore is kept for the time `keep_unknown`, which is also
-// how long the chunks are kept that the restored metadata doesn't list.
+// other servers now store the backup. A backup from before a restore is kept for `keep_unknown` after the restore, as
+// long as the chunks that the restored metadata doesn't list.
 Task<void> ClusterBackups::DropOutdated(Servers spared) {
   const bool off = IsOffEverywhere();
   const bool restored_long_ago =

@@ -31,13 +31,14 @@ class ClusterBackups : ChunkContext {
 
  private:
   using Servers = std::set<ServerId>;
-  // What is known of one chunkserver's process.
+  // What is known about one chunkserver and the metadata backups that it stores.
   struct Keeper {
     uint64_t start_id = 0;
     bool capable = false;
     // The incarnations (restore counts) of the metadata for which it may have backup files.
     std::set<uint32_t> incarnations;
-    std::optional<BackupHeader> newer;  // its backup that is newer than the one last restored, if any
+    // A backup on this server with changes that the last metadata restore lost, if any.
+    std::optional<BackupHeader> newer;
   };
 
   Task<Result<TxnId>> BackUpNow(CallInfo info, const pb::BackUpToClusterRequest& request,
@@ -84,7 +85,7 @@ class ClusterBackups : ChunkContext {
   SteadyTime next_;
   Duration retry_{};
   Status outcome_;         // the result of the last backup attempt
-  std::string shortfall_;  // why the newest backup has fewer copies than it could
+  std::string shortfall_;  // the error that left the newest backup with fewer than kBackupCopies copies, or ""
 };
 
 }  // namespace shoal::meta

@@ -162,7 +162,7 @@ class Merger {
   }
 
   Status Put(const std::string& key, std::string_view value) {
-    // Check the format here, as this record may come from the database or the backup.
+    // Check the cluster record's format here, where both the database's and the backup's records pass through.
     if (key == ClusterKeyOf().view()) {
       TRY(MetadataFormat::Parse(value, "the metadata"));
     }

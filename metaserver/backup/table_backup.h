@@ -26,7 +26,8 @@ class TableBackups {
   struct Made {
     BackupHeader header;
     size_t copied = 0, shared = 0;
-    size_t verified = 0, damaged = 0;  // linked tables that were verified, and that were found damaged
+    // Of the tables hard-linked from the previous backup: how many were verified, and how many were found damaged.
+    size_t verified = 0, damaged = 0;
   };
 
   TableBackups(Files& files, Database& database) : files_(files), database_(database) {}

@@ -11,12 +11,12 @@ namespace {
 const size_t kFedAtOnce = TestCap<size_t>(512, 4);
 // The most moves submitted at a time. Bounded because Forget withdraws them all without yielding the thread.
 const size_t kMostProposed = TestCap<size_t>(8192, 8);
-// In seconds. Work that takes longer than kManyPlans spans many plans, so pauses between plans (below kLongestPause)
-// count against its measured speed. Otherwise a pause above kShortPause resets the measured speeds.
+// In seconds. If more than kManyPlans of work is left, there will be many pauses between plans, so a pause below
+// kLongestPause is averaged into the measured speeds. Otherwise a pause above kShortPause resets those speeds.
 constexpr double kManyPlans = 600, kLongestPause = 3600, kShortPause = 60;
 constexpr double kBytesMemory = 30;
-// The server with the most work speeds up as others finish, since it competes with them for peers. This weight moves
-// its time estimate toward that of the total work.
+// The server with the most moves left speeds up as other servers finish, since it competes with them for peers. So its
+// time estimate is blended, by this weight, with the estimate from the whole cluster's speed.
 constexpr double kRelief = 1.0 / 6;
 constexpr double kNoticedShare = 0.95;
 

@@ -13,8 +13,9 @@
 
 namespace shoal::meta {
 
-// Submits replica moves to the TransferScheduler in plan order, a few hundred per server at a time. There, each move
-// waits only for its own servers. A move whose chunk is being repaired is skipped. Owner: the Mover.
+// Submits replica moves to the TransferScheduler in plan order, a few hundred per server at a time. In the scheduler,
+// each move waits only for its own source and target. A move whose chunk is being repaired is skipped. Owner: the
+// Mover.
 class MoveQueue {
  public:
   // The bytes and chunks that moves bring to a server and take from it.
@@ -27,7 +28,8 @@ class MoveQueue {
 
   MoveQueue(TransferScheduler& scheduler, Begin begin) : scheduler_(scheduler), begin_(std::move(begin)) {}
 
-  // Returns the traffic of `moves` per server index, added to `later`, the estimate for future plans. Any thread.
+  // Returns each server's traffic from `moves` plus its estimated traffic from future plans (`later`), by server index.
+  // Any thread.
   static std::vector<Flow> FlowsOf(const std::vector<PlannedMove>& moves, size_t servers, std::vector<Flow> later = {});
   // Replaces the moves that have not started with `moves`. `servers` maps the moves' server indices to ids. `flows`,
   // from FlowsOf, is counted as the remaining work.
@@ -66,9 +68,10 @@ class MoveQueue {
  private:
   struct Server {
     Flow left, running;  // `left` includes `running`
-    Amount done;         // moved since the last Look
-    double begun = 0;    // half the work of its moves that were running at the last Look
-    Speed speed;         // work per second
+    Amount done;         // moved to or from this server since the last call of Look
+    // Half the cost (Amount::work) of this server's running moves at the last Look; they count as half done.
+    double begun = 0;
+    Speed speed;  // this server's measured speed, in Amount::work units per second
   };
   Transfer TransferOf(const PlannedMove& move) const;
   void Feed(size_t count);
@@ -88,15 +91,17 @@ class MoveQueue {
   std::vector<ServerId> by_index_;  // maps the moves' server indices to ids
   // The chunks that have a move ready, waiting or running, each with its further moves, which must wait for that one.
   std::map<ChunkId, std::vector<PlannedMove>> chunks_;
-  std::deque<PlannedMove> ready_;  // moves whose chunk's previous move has ended
+  std::deque<PlannedMove> ready_;  // moves that had to wait for an earlier move of the same chunk, now ended
   std::map<ServerId, Server> servers_;
   Amount left_, moved_;
 
   SteadyTime looked_{};
-  Amount seen_;                            // `moved_` as of the last Look
-  double longest_ = 0, seconds_left_ = 0;  // Longest() and the estimated time left, as of the last Look
-  double begun_ = 0;                       // half the work of the moves that were running at the last Look
-  double pause_ = 0;   // idle seconds since the last plan, except while the scheduler held moves back
+  Amount seen_;  // `moved_` as of the last Look
+  // As of the last Look: the seconds that the server with the most work needs, and the estimated seconds for all moves.
+  double longest_ = 0, seconds_left_ = 0;
+  double begun_ = 0;  // Half the cost (Amount::work) of all running moves at the last Look; they count as half done.
+  // Seconds spent idle since the last plan, not counting time in which the scheduler had suspended moves.
+  double pause_ = 0;
   uint64_t rate_ = 0;  // the scheduler's rate limit when the speeds were measured
   Speed byte_speed_, work_speed_, longest_speed_;
   ShareTrend trend_;

@@ -7,16 +7,16 @@
 namespace shoal::meta {
 namespace {
 
-// A page takes about 30 MB, and its moves as much again. That many moves take longer than the pause between two plans,
-// even with small files.
+// The chunks planned at a time. They take about 30 MB, and their moves as much again. Even with small files, that many
+// moves take longer than the pause between two plans.
 const size_t kChunksInPage = TestCap<size_t>(1'000'000, 64);
 const size_t kPagesInPlan = TestCap<size_t>(8);
 // The most bytes of chunks to plan for on one source server. It can't move that much before the plan is replaced, so
 // reading more would only lengthen the pause between plans.
 constexpr uint64_t kMostFromOneGiver = 2ull << 40;
 
-// Plans from the servers' fill alone, without chunks. With `expects_drained`, assumes that the data on draining servers
-// will move to the others.
+// Plans from the servers' disk usage alone, without looking at chunks. With `expects_drained`, assumes that the data on
+// draining servers will move to the other servers.
 BalancePlan PlanWithoutChunks(const BalanceInput& input, bool expects_drained) {
   BalanceInput fills{.servers = input.servers, .threshold = input.threshold};
   if (expects_drained) fills.page = BalanceInput::Page{};

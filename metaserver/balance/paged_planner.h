@@ -55,8 +55,8 @@ class PagedPlanner {
  private:
   struct Lap {
     ChunkId next;
-    bool dirty = false;   // chunks before `next` may need moves for reasons other than evening out the fill
-    bool levels = false;  // this sweep has found moves that even out the fill
+    bool dirty = false;   // the chunks before `next` may still need moves (other than to even out disk usage)
+    bool levels = false;  // this sweep through all chunks has found moves that even out disk usage
     uint64_t stuck = 0, to_convert = 0, misplaced = 0;
   };
   Status ReadGivers(ChunkSource& source, BalanceRole role, BalanceInput& input);
@@ -67,7 +67,10 @@ class PagedPlanner {
   size_t page_;
   Lap lap_;
   std::map<ServerId, ChunkId> next_on_;  // for each server that is or was draining or overfull, the next chunk to read
-  size_t depth_ = 1;                     // this and `levelling_` are passed to the planner in BalanceInput::Page
+  // How widely the planner searches for target servers. Doubles when a sweep through all chunks leaves disk usage
+  // uneven and finds no move to improve it.
+  size_t depth_ = 1;
+  // True while moves to even out disk usage have been found, and usage is not yet even enough.
   bool levelling_ = false;
 };
 

@@ -32,7 +32,8 @@ class SpreadWatch : public RecordWatcher {
   // Sets the numbers of racks and hosts that accept replicas or are expected to return.
   void Expect(Chunkservers::Domains domains) { expected_ = domains; }
   bool IsDue(SteadyTime now) const { return noticed_ && now >= not_before_; }
-  // Call when a plan starts to read the chunks. Clears the request for a plan, and lengthens the delay before the next.
+  // Call when the balancer starts to read the chunks for a plan. Clears this object's request for a plan, and lengthens
+  // the delay before it may request another.
   void Take(SteadyTime now) {
     noticed_ = false;
     pause_ = kPauses.After(pause_);

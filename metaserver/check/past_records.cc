@@ -18,7 +18,7 @@ void BadVersion(CheckRun& run, const Key& key, std::string what) {
 template <typename T>
 Status CheckVersionList(CheckRun& run, const Key& key, const pb::VersionList& list, uint64_t* listed) {
   if (list.versions().empty()) BadVersion(run, key, "the list is empty");
-  uint64_t next = 0;  // the lowest snapshot number after those that the versions so far cover
+  uint64_t next = 0;  // the lowest snapshot number at which the next version may begin
   for (const auto& version : list.versions()) {
     if (version.since() < next || version.holder() < version.since())
       BadVersion(run, key, "its versions overlap, or are out of order");
@@ -55,7 +55,8 @@ Status CheckVersionsOfKind(CheckRun& run, KeyKind kind) {
     if (!run.snapshots.contains(key.number(0))) BadVersion(run, key, "its snapshot does not exist");
     return Status();
   }));
-  if (listed != stored) {  // search only on a mismatch, since the search rereads a list for each of its versions
+  // Look for unlisted versions only if the counts differ, since that search rereads a version list for each version.
+  if (listed != stored) {
     TRY(FindUnlisted<T>(run, kind));
   }
   if (run.cluster.features().empty()) return {};

@@ -57,8 +57,8 @@ class SnapshotTrees {
     }
     std::ranges::sort(order_);
     for (size_t i = 0; i < order_.size(); ++i) directories_[order_[i].area].push_back({0, S_IFDIR, i, i + 1});
-    // Visit directories in repeated sweeps by inode number. A directory then usually comes after all its past parents,
-    // and is visited only once.
+    // Visit directories in repeated sweeps by ascending inode number. A directory then usually comes after every parent
+    // that it has in any snapshot, and so is visited only once.
     for (uint64_t last = 0; !directories_.empty();) {
       const auto next = directories_.upper_bound(last);
       auto directory = directories_.extract(next == directories_.end() ? directories_.begin() : next);
@@ -89,7 +89,8 @@ class SnapshotTrees {
       found.push_back({0, 0, sight.begin, sight.end});
     }));
     ExpectZero(missing, id, "it is missing, or is not what its name refers to");
-    found = Joined(std::move(found));  // each snapshot once, however many names the inode has there
+    // Merge the ranges, so that each snapshot counts once even if the inode has several names in it.
+    found = Joined(std::move(found));
     TRY(EachSeen(counts_, id, found, [&](const Sight& sight, const pb::InodeRecord& inode) {
       entries.Add(sight, inode.entries());
       extents.Add(sight, inode.extents());
@@ -142,8 +143,8 @@ class SnapshotTrees {
     return clipped;
   }
 
-  // Calls `each` for each current or old record of inode `id`, once for each range of snapshots in `sights` that
-  // contains that version.
+  // Calls `each(sight, record)` for each current or old version of inode `id`'s records, once per range of snapshots in
+  // `sights` that includes that version. `sight` is that range, cut to the version's lifetime.
   template <typename T, typename Each>
   Status EachSeen(VersionCursors<T>& of, uint64_t id, const Sights& sights, Each each) {
     const Key first(of.kind, id);

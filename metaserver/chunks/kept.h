@@ -7,12 +7,12 @@ namespace shoal::meta {
 
 // Why a replica that no chunk record lists is not deleted. The values are stored on disk, so never reuse one.
 enum class KeptBecause : uint32_t {
-  kNoRecord = 1,   // no file has its chunk
+  kNoRecord = 1,   // the metadata has no record of the replica's chunk
   kNewer = 2,      // its version is higher than the chunk record's
   kOlder = 3,      // it is outdated, and predates a restore of the metadata
-  kSpare = 4,      // it was replaced, but no good replica is reachable
+  kSpare = 4,      // the replica was replaced, but no good replica of its chunk is reachable
   kMoved = 5,      // the chunk record lists it on another server
-  kForBackup = 6,  // its file has a newer copy of the chunk, but a metadata backup may name this one
+  kForBackup = 6,  // a newer chunk has replaced this one in its file, but a metadata backup may refer to it
 };
 
 // Keeps the replica or part `piece` for metadata backups that may refer to it, until `record.keep_until_ns` or until

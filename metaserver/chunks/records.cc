@@ -137,7 +137,8 @@ Status ChunkRecords::DropExtent(View& view, InodeId id, uint64_t index) {
     if (!kept) {
       TRY(DropReference(view, chunk));
     } else if (record->references() == 0) {
-      // A snapshot's saved copy of the extent keeps the chunk. Count that reference; 0 stood for an unshared chunk.
+      // A snapshot's copy of the extent still uses the chunk, so count that reference. (An unshared chunk's count is
+      // 0.)
       view.MutableChunk(chunk)->set_references(1);
     }
   }

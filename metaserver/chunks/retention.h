@@ -17,16 +17,17 @@ struct RetentionFacts {
   bool lost_blocks = false;  // some blocks have no good copy in any replica or part
   // Facts about the replica or part that was removed from the chunk's record:
   bool current = false;     // the chunk has not been written since this piece was removed
-  bool newer = false;       // it may have writes that a restore of the metadata has missed
-  bool unexamined = false;  // it was unreachable, and no attempt to reuse it was made since
-  bool replaced = false;    // its server has a good replacement for it
-  bool needs_room = false;  // its server is nearly full
+  bool newer = false;       // the piece may have writes that the metadata, restored from a backup, lacks
+  bool unexamined = false;  // the piece was unreachable, and nobody has tried to reuse it since
+  bool replaced = false;    // the piece's server already holds a good replacement for it
+  bool needs_room = false;  // the piece's server is nearly full
 };
 
 enum class Retention : uint8_t {
   kDelete,
   kKeep,
-  kRecall,  // keep it and use it now: it rejoins the chunk if up to date, or else supplies lost blocks
+  // Keep the removed replica or part and use it now: it rejoins the chunk if up to date, or else supplies lost blocks.
+  kRecall,
 };
 
 // Decides the fate of a replica or part that was removed from a chunk that still exists; no other code decides such

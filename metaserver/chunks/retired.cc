@@ -50,8 +50,8 @@ void RemoveRetired(pb::ChunkRecord* record, InstanceId instance) {
 bool IsCurrent(const Life& life, const pb::ChunkRecord& record, const pb::ReplicaRecord& retired) {
   if (retired.digest() == 0 || IsCoded(record) != (retired.part() != 0)) return false;
   if (IsCoded(record)) return retired.lagging_version() == record.version();
-  // A record restored from a backup does not reflect later writes, so it can't show that the replica is up to date
-  // until its version has been raised.
+  // A chunk record restored from a backup does not reflect later writes. So the replica counts as up to date only if
+  // the chunk's version has been raised since the restore.
   return record.version() > VersionFloor(life) && record.retired_changed_ns() == record.changed_ns();
 }
 

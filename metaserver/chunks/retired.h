@@ -24,17 +24,18 @@ void RemoveRetired(pb::ChunkRecord* record, InstanceId instance);
 
 // Returns whether the chunk has not been written since `retired` was removed from it.
 bool IsCurrent(const Life& life, const pb::ChunkRecord& record, const pb::ReplicaRecord& retired);
-// Returns whether `absentee`, a replica that missed a recovery and that its server reports at `version`, is newer than
-// the replica from which the chunk continued after a metadata restore. Versions assigned since the restore are higher
-// than both.
+// Returns whether the replica `absentee` may have writes that the chunk lost in a metadata restore. It may if it missed
+// a recovery, and its server reports a `version` that dates from before the restore but is higher than the version
+// recorded for the replica.
 bool IsNewerThanRestored(const Life& life, const pb::ReplicaRecord& absentee, uint32_t version);
 // Returns `record.digest` if the chunk has not been written since it was computed, or else 0.
 uint64_t KeptDigest(const Life& life, const pb::ChunkRecord& record);
 // Marks the chunk's retired replicas as outdated. Every operation that allows a write to the chunk must call this.
 void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record);
 
-// Fails with kUnavailable if the chunk has lost blocks that an absent or lagging replica may still supply. Once the
-// chunk was copied on write or converted from parts back to replicas, that replica could not repair the result.
+// Fails with kUnavailable if the chunk has lost blocks that an unreachable or outdated replica may still supply. Check
+// this before a copy-on-write or a conversion from erasure coding to replicas, since that replica could not repair the
+// result.
 Status CheckNoDonorIsAbsent(const Chunkservers& servers, ChunkId chunk, const pb::ChunkRecord& record);
 
 // Collects the current facts about `instance`, a replica or part on `server` that is not a member of the chunk, and

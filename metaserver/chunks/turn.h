@@ -13,7 +13,9 @@ namespace shoal::meta {
 // transfer that wait for nothing except their servers: not kRepair, kSetCopies, moves or conversions. Namespace thread.
 class Turn {
  public:
-  static constexpr int kLast = INT_MAX;  // a Transfer::tolerance that queues after all chunks that lack copies
+  // The Transfer::tolerance (failures that a chunk survives) of a repair step that should wait behind all other
+  // repairs.
+  static constexpr int kLast = INT_MAX;
 
   Turn(TransferScheduler& scheduler, Background& background) : scheduler_(scheduler), background_(background) {}
   Turn(const Turn&) = delete;

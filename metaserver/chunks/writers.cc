@@ -18,9 +18,10 @@ bool ChunkWriters::MayWrite(SessionId session, InodeId id) const {
   return found && (!found->resumed || sessions_.IsOpen(session, id));
 }
 
-// A session that is late to reconnect after a restart stays a writer, since it may return and commit its writes. It
-// needs no fencing if the record's fencing token (`lease`) was issued since the restart, because older write grants are
-// then refused. Such a token comes from a recovery, or from a grant given when no writer needed fencing.
+// A session that is late to reconnect after a metaserver restart stays a writer, since it may return and commit its
+// writes. It needs no fencing if the chunk's fencing token (`lease`) was issued since the restart, because writes with
+// older tokens are then refused. A new token is issued by a recovery, or with a write grant when no writer needs
+// fencing.
 bool ChunkWriters::NeedsFence(const pb::ChunkRecord& record) const {
   const bool recovered = ids_.IsNew(IdAllocator::kLease, record.lease());
   return std::ranges::any_of(record.writers(), [&](uint64_t writer) {

@@ -22,8 +22,9 @@ bool HasIntentSinceRestore(const View& view, const pb::ChunkRecord& record) {
   return record.pending_version() > VersionFloor(view.file_system().life);
 }
 
-// Gives the record the reported version. If a recovery has reserved a version since the restore, moves the pending
-// version past it, so that the number is not reused and that recovery can't commit.
+// Sets the chunk record's version to that of the reported replica or part. If a recovery has reserved a version
+// (`pending_version`) since the metadata restore, moves that field past the reserved number, so that the number is not
+// reused and that recovery can't commit.
 void TakeVersion(const View& view, const pb::ReplicaReport& report, pb::ChunkRecord* record) {
   const uint32_t used = HasIntentSinceRestore(view, *record) ? record->pending_version() + 1 : 0;
   record->set_version(report.version());
@@ -73,12 +74,12 @@ bool Adopter::WantsReplica(const View& view, ServerId server, const pb::ReplicaR
   if (report.version() > std::max(record.version(), record.pending_version())) return true;
   if (FindPiece(record, InstanceId(report.instance()))) return false;
   if (report.version() < record.version()) return false;
-  // The replica has the record's version. It may come from a repair after the backup, since repairs don't raise the
-  // version.
+  // A replica with the record's version may be valid although the record does not list it: a repair may have made it
+  // after the backup, and repairs don't raise the version.
   if (report.version() == record.version())
     return record.adopted() || (record.written() && !IsCoded(record) && !ReplicaOn(record, server));
-  // The replica's version is above the record's, but not above the pending one. Refuse it where the recorded replicas
-  // may have reached a higher version through that pending raise.
+  // The replica's version is above the record's, but not above `pending_version`, which a recovery has reserved. Refuse
+  // the replica if that recovery may have given the record's own replicas a higher version.
   if (report.version() > VersionFloor(view.file_system().life)) return false;
   return report.version() == record.pending_version() || IsCoded(record) ||
          (HasIntentSinceRestore(view, record) && servers_.RedundancyOf(record, damage_).expected() == 0);
@@ -94,8 +95,8 @@ Status Adopter::AdoptReplica(View& view, const pb::ReplicaRecord& replica, const
   }
   std::vector<pb::ReplicaRecord> replicas;
   for (const pb::ReplicaRecord& r : record->replicas()) {
-    // Keep the replicas on other servers, but forget the versions at which they fell behind: they may lack writes that
-    // the adopted replica has.
+    // Keep the replicas on other servers, but clear `lagging_version`, the version at which a replica missed a
+    // recovery: they may lack writes that the newly added replica has.
     if (r.server() != server.value) replicas.emplace_back(r).clear_lagging_version();
     if (r.server() != server.value || r.instance() == replica.instance()) continue;
     pb::ReplicaReport before;  // `r` is another replica on the same server; keep it on disk as outdated
@@ -114,9 +115,9 @@ Status Adopter::AdoptReplica(View& view, const pb::ReplicaRecord& replica, const
 
 Result<Adopter::Outcome> Adopter::OfferNewerPart(View& view, const pb::ReplicaRecord& part,
                                                  const pb::ReplicaReport& report, const pb::ChunkRecord& record) {
-  // A part whose version is below the backup's pending version is a leftover, and the replicas may have been written
-  // since, so refuse it. If a recovery since the restore has overwritten that pending version, only an earlier verdict
-  // on the part (kOlder) can show this.
+  // Refuse an erasure-coded part whose version is below the `pending_version` that the backup recorded: it is a
+  // leftover, and the replicas may have been written since. If a recovery has overwritten that field since the restore,
+  // refuse the part only if it was already classified as outdated (kOlder).
   if (!IsCoded(record) && report.version() < record.pending_version()) {
     TRY_ASSIGN(const bool outdated, IsKeptAs(view, ServerId(part.server()), ChunkId(report.chunk()),
                                              InstanceId(part.instance()), KeptBecause::kOlder));
@@ -157,8 +158,9 @@ void Adopter::Remember(const pb::ReplicaReport& report, Parts parts) {
   if (!parts.empty()) gathered_.emplace(chunk, Gathered{report.version(), report.coding(), std::move(parts)});
 }
 
-// Whether a recorded part still exists is unknown until its server reports. But instance numbers rise, and a part is
-// deleted only after its replacement was made. So the higher instance wins, in whatever order the servers report.
+// Of two parts with the same part number or server, the one with the higher instance id normally wins. Ids rise, and a
+// part is deleted only after its replacement was made, so this picks the surviving part in whatever order the servers
+// report.
 bool Adopter::Join(pb::ReplicaRecord part, Parts* parts) const {
   auto is_bad = [this](const pb::ReplicaRecord& r) {
     return damage_.IntegrityOf(InstanceId(r.instance())) == Integrity::kBad;
@@ -194,9 +196,9 @@ Status Adopter::AdoptParts(View& view, const pb::ReplicaReport& report, const Pa
   return {};
 }
 
-// Most replicas and parts removed here were deleted from disk long ago. Each server's next inventory (comparison of its
-// replicas with the metadata) finds and keeps the rest. The Reconciler requests that inventory after a restore; if the
-// Reconciler has already finished, this function does.
+// Removes the chunk's replicas and parts from its record, without ordering their deletion. Most were deleted from disk
+// long ago; each server's next inventory (comparison of its replicas with the metadata) finds and keeps the rest. After
+// a restore the Reconciler requests those inventories; if it has already finished, this function does.
 void Adopter::Disband(View& view, ChunkId chunk, pb::ChunkRecord* record, const Parts& staying) {
   for (const pb::ReplicaRecord& piece : PiecesOf(*record)) {
     if (std::ranges::count(staying, piece.instance(), &pb::ReplicaRecord::instance) > 0) continue;

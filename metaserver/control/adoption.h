@@ -29,8 +29,8 @@ class Adopter : ChunkContext {
 
   enum class Outcome {
     kRefused,
-    // A part of a newer version, of which too few are known; it counts toward later offers while kept as
-    // KeptBecause::kNewer.
+    // The erasure-coded part is newer than the record, but too few parts of its version are known to read the chunk. If
+    // the caller keeps it (KeptBecause::kNewer), it is counted when more parts are offered.
     kTooFew,
     kAdopted,
   };
@@ -51,11 +51,12 @@ class Adopter : ChunkContext {
   Status AdoptReplica(View& view, const pb::ReplicaRecord& replica, const pb::ReplicaReport& report);
   Result<Outcome> OfferNewerPart(View& view, const pb::ReplicaRecord& part, const pb::ReplicaReport& report,
                                  const pb::ChunkRecord& record);
-  // Returns the parts offered earlier that have the version and coding of `report`, and are still kept.
+  // Returns the erasure-coded parts from earlier Offer calls that have the version and coding of `report`, and are
+  // still listed as kept on their servers (KeptBecause::kNewer).
   Result<Parts> FellowsOf(View& view, const pb::ReplicaReport& report) const;
   void Remember(const pb::ReplicaReport& report, Parts parts);
-  // Adds `part` to `parts`, replacing any with the same part number or server. Returns false, without a change, if
-  // `part` is damaged or such a rival is better.
+  // Adds `part` to `parts`, replacing any entry with the same part number or server. Returns false, without a change,
+  // if `part` is unusable, or such an entry is still usable and at least as new.
   bool Join(pb::ReplicaRecord part, Parts* parts) const;
   Status AdoptParts(View& view, const pb::ReplicaReport& report, const Parts& parts);
   // Removes all replicas and parts from the record, without ordering their deletion.
@@ -63,7 +64,8 @@ class Adopter : ChunkContext {
 
   UnknownReplicas& unknown_;
 
-  // Newer parts still too few to adopt; not stored, as servers report them again after a restart.
+  // Erasure-coded parts that are newer than their chunk's record, but still too few to read the chunk. In memory only,
+  // as servers report them again after a restart.
   std::multimap<ChunkId, Gathered> gathered_;
 };
 

@@ -23,8 +23,9 @@ struct ExpectedReplica {
   uint64_t digest() const;
 };
 
-// The kinds of records that name a server's replicas. A deleted chunk's replica moves through them in this order. So a
-// reader that scans them in this order, and then lists the server, finds a record for that replica.
+// The kinds of records that name a server's replicas: in use, kept without a chunk, and awaiting deletion. When a chunk
+// is deleted, its replica's record changes kind in this order. So a reader that scans the kinds in this order, and then
+// asks the server for its replicas, finds a record for that replica.
 inline constexpr KeyKind kKindsOfExpected[] = {KeyKind::kByServer, KeyKind::kUnknown, KeyKind::kDrop};
 
 // Returns the replica that a record describes. Returns nullopt if the record can't be parsed or the replica's fate is

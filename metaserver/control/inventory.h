@@ -46,7 +46,7 @@ class Inventory : ChunkContext {
   struct Buckets {
     explicit Buckets(EventLoop& loop) : waiting(loop) {}
     std::optional<Status> read;  // the result of reading the server's records; unset until that ends
-    WaitList waiting;            // requests that wait for `read`
+    WaitList waiting;            // requests that wait until the server's records have been read
     std::array<uint64_t, kInventoryBuckets> digests{};
     std::array<std::vector<ExpectedReplica>, kInventoryBuckets> expected;  // accessed only on `thread_`
     std::set<uint32_t> left;

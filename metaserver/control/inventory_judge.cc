@@ -76,8 +76,8 @@ Task<Status> InventoryJudge::JudgeBatch(ServerId server, std::span<const pb::Rep
     } else if (verdicts[i] == Verdict::kAdopted) {
       reconciler_.RecoverSoon(chunk);
     } else if (verdicts[i] == Verdict::kAhead) {
-      // The replica's version is above the record's, so it refuses reads. Report it, so that a recovery raises the
-      // record.
+      // The replica's version is above the chunk record's, so its server refuses reads of it. Report the replica as
+      // bad, so that a recovery raises the record's version.
       bad_.Add(chunk, instance, replica.version() - 1, true);
     } else if (verdicts[i] == Verdict::kLost) {
       doubted->push_back({chunk, instance, replica.bad() ? Doubt::kBad : Doubt::kOld});
@@ -105,7 +105,8 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
   *verdict = Verdict::kNothing;
   if (copier_.IsInFlight(InstanceId(replica.instance()))) return {};
   const bool retired = record && FindRetired(*record, InstanceId(replica.instance()));
-  // Older versions of Shoal ordered a replica's deletion without listing it as retired in the chunk's record.
+  // Deletion is already ordered, but the chunk's record does not list the replica as removed (`retired`). Older
+  // versions of Shoal left this state.
   if (drop && !retired) {
     if (record && drop->was_member() && !replica.bad()) NoteReturned(view, server, replica, *record);
     return {};
@@ -120,7 +121,8 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
   const uint32_t highest = std::max(record->version(), record->pending_version());
   const bool newer = replica.version() > highest && !replica.bad();
   const pb::ReplicaRecord* member = FindPiece(*record, InstanceId(replica.instance()));
-  // Its data directory now belongs to another server; keep it, as it may be the only copy.
+  // The record lists this replica on another server, so its data directory has moved. Keep the replica, as it may be
+  // the only copy.
   if (member && member->server() != server.value) {
     return Keep(view, server, replica, KeptBecause::kMoved, verdict);
   }
@@ -142,11 +144,12 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
   if (retired && record->version() > VersionFloor(life_) &&
       IsNewerThanRestored(life_, *FindRetired(*record, InstanceId(replica.instance())), replica.version())) {
     records_.PutDrop(view, chunk, *FindRetired(*record, InstanceId(replica.instance())), record->version(),
-                     true);  // the deletion order reuses the replica instead if the chunk needs it
+                     true);  // was_member: if the chunk needs the replica, it is reused instead of deleted
     return Keep(view, server, replica, KeptBecause::kNewer, verdict);
   }
   if (drop) return {};
-  // A newer part that is reported bad may just be on a failed disk, and be usable later. So keep it.
+  // An erasure-coded part that is newer than the record and reported as unreadable may just be on a failed disk, and be
+  // usable later. So keep it.
   const bool unjudged = before && replica.part() && replica.bad() && replica.version() > record->version();
   if (newer || unjudged || offered == Adopter::Outcome::kTooFew)
     return Keep(view, server, replica, KeptBecause::kNewer, verdict);
@@ -154,8 +157,8 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
       RetentionOf(servers_, damage_, life_, chunk, *record, server, InstanceId(replica.instance()));
   const bool may_rejoin = retired && IsCurrent(life_, *record, *FindRetired(*record, InstanceId(replica.instance())));
   if (before && !may_rejoin) return Keep(view, server, replica, KeptBecause::kOlder, verdict);
-  // A part left by an interrupted erasure coding can be deleted only after a recovery. No client may ever trigger one,
-  // so schedule it here.
+  // A part left by an interrupted erasure coding can be deleted only after a recovery of the chunk. Clients might never
+  // trigger that recovery, so schedule it here.
   if (replica.part() && HasPendingRaise(*record) && replica.version() == record->pending_version())
     view.OnApplied([this, chunk](TxnId) { reconciler_.RecoverSoon(chunk); });
   if (retention != Retention::kDelete && !may_rejoin) return Keep(view, server, replica, KeptBecause::kSpare, verdict);
@@ -168,8 +171,8 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
   return {};
 }
 
-// Lists a replica that has reappeared as retired in its chunk's record. However old it is, it may have blocks that the
-// chunk has lost.
+// Adds a replica that has reappeared to the chunk record's list of removed replicas (`retired`). However old it is, it
+// may have blocks that the chunk has lost.
 void InventoryJudge::NoteReturned(View& view, ServerId server, const pb::ReplicaReport& replica,
                                   const pb::ChunkRecord& record) {
   const ChunkId chunk(replica.chunk());
@@ -230,10 +233,10 @@ Task<void> InventoryJudge::CheckLost(Inquiry* inquiry, ChunkId chunk, InstanceId
   if (fine) co_return;
   // A version mismatch proves no loss if a pending recovery may have raised the replica's version.
   const bool raised = pending && fine.error().code == ErrorCode::kVersionMismatch;
-  if (raised) reconciler_.RecoverSoon(chunk);  // a restart may have aborted that recovery
+  if (raised) reconciler_.RecoverSoon(chunk);  // restart the recovery, which a metaserver restart may have aborted
   if (raised || !IsReplicaError(fine.error().code)) {
-    // It is still unknown whether the replica exists, so leave the inventory open. Until it ends, RetentionOf does not
-    // count this server's replicas as good.
+    // It is still unknown whether the replica exists, so the comparison of this server's replicas (inventory) stays
+    // unfinished. Until it finishes, RetentionOf does not count this server's replicas as good copies.
     inquiry->settled = false;
     inquiry->silent |= fine.error().code == ErrorCode::kTimeout;
     co_return;
@@ -244,8 +247,8 @@ Task<void> InventoryJudge::CheckLost(Inquiry* inquiry, ChunkId chunk, InstanceId
                  .chunk = chunk,
                  .server = server,
                  .cause = journal_.About(server)});
-  // Report the loss with the version that was checked. If a recovery has raised the replica's version meanwhile, the
-  // replica did exist.
+  // Report the loss with the version that was checked, so that the report is void if a recovery has raised the
+  // replica's version meanwhile, which proves that the replica exists.
   if (fine.error().code == ErrorCode::kVersionMismatch) {
     bad_.AddStale(chunk, instance, version);
   } else {

@@ -180,9 +180,9 @@ void ProbeWatch::Apply(Watched& watched, ServerVerdict verdict) {
   const ServerId server = entry.id;
   watched.needs_bulk = verdict.needs_bulk;
   if (watched.crashes.Holds(BootNow())) verdict.impairment = Impairment::kCrashLoop;
-  // A slow or failed transfer (`late_at`) triggers a long test transfer (a stream) to the server, at most once per
-  // kStreamEvery. While a server misses heartbeats, its transfers are slow regardless of its link. So reset both times
-  // then, which keeps the test available for a real link fault.
+  // A slow or failed transfer (`late_at`) triggers a long test transfer to the server, at most once per kStreamEvery.
+  // While a server misses heartbeats, slow transfers say nothing about its link. So clear `late_at` and the time of the
+  // last test, which keeps the test available for a real link fault.
   if (!watched.steady) entry.late_at = watched.stream_asked = {};
   const bool may_stream = watched.stream_asked == BootTime{0} || BootNow() > watched.stream_asked + kStreamEvery;
   if (entry.late_at > watched.stream_asked && may_stream) {

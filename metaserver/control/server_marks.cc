@@ -16,15 +16,17 @@
 namespace shoal::meta {
 namespace {
 
-constexpr int kMaxAbsentDisks = 64;   // per server, how many unreported directories are remembered (the newest)
-constexpr int kOtherMarks = 255;      // how many write counters of other directories a server is given to keep
+// Per server, the most data directories that it no longer reports whose write counters stay stored (the newest).
+constexpr int kMaxAbsentDisks = 64;
+// The most write counters of other data directories that a chunkserver is given to remember.
+constexpr int kOtherMarks = 255;
 constexpr size_t kMaxMarks = 100000;  // the most directories whose write counters are kept in memory
-// The most queued checks of possibly outdated replicas; small, as urgent chunks queue behind them.
+// The most queued checks of replicas that may be outdated. Small, because urgent recoveries wait in the same queue.
 constexpr size_t kQueuedSuspects = 256;
 // A busy server reports its write counters 50 times a second, and a thousand such servers would saturate the
 // metaserver. So replies are spaced out, each delayed by at most kLongestMarksDelay.
 constexpr Duration kBetweenMarkAnswers = 250us, kLongestMarksDelay = 500ms;
-// The average interval, over all servers, between replies that list other directories' counters.
+// Across the cluster, the average interval between MARKS replies that list other data directories' write counters.
 constexpr Duration kBetweenListsOfOthers = 2ms;
 
 // Returns the stored write counters of the server's data directories. An unparsable record counts as empty.
@@ -137,8 +139,8 @@ void ServerOps::HearMark(const pb::DiskMark& disk) {
   mark = std::max(mark, disk.mark());
 }
 
-// Adds the write counters of the directories whose ids follow `behind`, wrapping around. Ids are random, so each
-// directory is remembered by about the same number of servers.
+// Adds to `response` the write counters of the data directories whose ids follow `behind`, wrapping around, for the
+// chunkserver to remember. Ids are random, so each counter is remembered by about the same number of servers.
 void ServerOps::FillOthers(uint64_t behind, pb::MarksResponse* response) const {
   auto next = marks_.upper_bound(behind);
   for (size_t i = 1; i < marks_.size() && response->others_size() < kOtherMarks; ++i, ++next) {
@@ -193,7 +195,7 @@ Task<Status> ServerOps::RecoverSuspects(ServerId server, const pb::MarksRequest*
     for (const pb::SuspectReplica& suspect : request->suspects()) {
       TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(suspect.chunk())));
       const pb::ReplicaRecord* member = record ? FindReplica(*record, InstanceId(suspect.instance())) : nullptr;
-      // Damaged, so useless even if it is up to date.
+      // A replica known to be corrupt is useless even if it is up to date, so it needs no recovery.
       const bool ruined = damage_.IntegrityOf(InstanceId(suspect.instance())) == Integrity::kBad;
       if (!member || member->server() != server.value || ruined) {
         *response->add_unwanted() = suspect;

@@ -45,7 +45,7 @@ class CompactionGate {
   std::mutex mutex_;  // guards the fields below; LevelDB's mutex is never taken under it
   std::condition_variable changed_;
   bool guarding_ = false;
-  bool rotated_ = false;  // a new log was begun since work was last started
+  bool rotated_ = false;  // LevelDB has begun a new log since its last background job started
   Work work_ = nullptr;   // the delayed work, or null
   void* argument_ = nullptr;
   std::thread thread_;

@@ -28,7 +28,7 @@ class Cursor {
 
   // Returns false at the end of the range, or once the reader's `stop` flag has cancelled the scan.
   bool valid() const { return valid_; }
-  const Key& key() const { return key_; }  // empty if key_bytes() are not those of a Key
+  const Key& key() const { return key_; }  // empty if key_bytes() can't be parsed as a Key
   std::string_view key_bytes() const { return ViewOf(it_->key()); }
   std::string_view value() const { return ViewOf(it_->value()); }
 

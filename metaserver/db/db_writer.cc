@@ -18,9 +18,11 @@ constexpr auto kSpin = 50us;  // the writer thread polls for more work this long
 // Once this many bytes were written to the current 16 MiB memtable (database.cc), writes move from the event loop to
 // the writer thread, since LevelDB may block when the memtable fills.
 constexpr size_t kQuickBytes = 7 << 20;
-// bytes; a larger batch goes to the writer thread, which costs the event loop less.
+// A write batch of more bytes than this goes to the writer thread, since writing it on the event loop would cost more
+// than the handoff.
 constexpr size_t kQuickGroup = 16 << 10;
-constexpr int kLevel0Files = 6;  // use the writer thread from this many level-0 files; LevelDB delays writes from 8
+// With this many level-0 files or more, writes go to the writer thread, because LevelDB delays writes at 8 files.
+constexpr int kLevel0Files = 6;
 constexpr int kWritesPerCheck = 200;
 constexpr auto kSlowWrite = 3ms;
 constexpr auto kSlowPause = 100ms;

@@ -12,9 +12,9 @@ namespace shoal::meta {
 
 inline constexpr char kGapsFile[] = "check.gaps";
 
-// The transaction numbers that were skipped at earlier restarts. If a peer knows a skipped number as durable, it saw
-// another history, so this metadata is an old copy. Each start raises the numbers, so without this list an old copy
-// would look current after one more restart. The file is never synced; a failed write only leaves a gap unknown.
+// The transaction numbers that the metaserver skipped at earlier restarts. If a peer has seen one of them as durable,
+// this metadata must be an old copy. Each start skips ahead, so without this list an old copy would look current after
+// one more restart. The file is never synced; a failed write only leaves a gap unknown.
 class Gaps {
  public:
   // Returns the ranges of transaction numbers that earlier starts skipped, from the file in directory `data`. Appends

@@ -117,7 +117,8 @@ Result<Manifest> ReadManifest(Files& files, const std::string& path) {
       return Fail(ErrorCode::kCorrupt, path + " has a record that is none of a manifest");
     if (manifest.first_log == log_before) continue;
     manifest.last_sequence = sequence;
-    manifest.log_was_empty = log_before == 0;  // each open starts a new manifest and a new log
+    // The first log that a manifest names was empty then, since opening a database starts a new manifest and a new log.
+    manifest.log_was_empty = log_before == 0;
   }
   if (reader.damaged()) manifest.damaged_at = reader.damaged_at();
   manifest.only_its_end = !more;
@@ -161,7 +162,8 @@ Result<bool> CheckFiles(Files& files, const std::string& dir) {
   if (!manifest && manifest.error().code == ErrorCode::kNotFound)
     return NoCurrent(files, dir, found, *path + ", which CURRENT names, is missing");
   if (!manifest) return Fail(manifest.error());
-  if (manifest->damaged_at && !manifest->only_its_end) return true;  // LevelDB itself will refuse to open it
+  // Damage in the middle of the manifest needs no error here, since LevelDB itself will refuse to open the database.
+  if (manifest->damaged_at && !manifest->only_its_end) return true;
   std::vector<std::string> missing = Missing(*manifest, found);
   if (missing.empty()) return true;
   const size_t count = missing.size();

@@ -16,15 +16,15 @@ namespace shoal::meta {
 struct Manifest {
   std::string path;
   uint64_t first_log = 0;  // logs with lower numbers have been flushed into tables
-  uint64_t next_file = 0;  // the number of the next file; LevelDB goes on from it after a crash
+  uint64_t next_file = 0;  // the next file number that LevelDB would assign after a crash
   // LevelDB's last sequence number at the time when `first_log` became the oldest live log. `log_was_empty` is true if
   // that happened as the database was opened, when that log was still empty.
   uint64_t last_sequence = 0;
   bool log_was_empty = false;
   std::map<uint64_t, KeyRange> tables;
   std::map<uint64_t, uint64_t> sizes;  // the tables' sizes in bytes, by file number
-  // The offset of the first damage, if any, and whether no record follows it, as after a power cut. Records after the
-  // damage are ignored.
+  // `damaged_at` is the offset of the manifest's first damage, if any; records after it are ignored. `only_its_end` is
+  // true if no record follows the damage, as after a power cut.
   std::optional<size_t> damaged_at;
   bool only_its_end = false;
 };

@@ -18,11 +18,14 @@ namespace {
 
 constexpr char kScrubTitle[] = "shoal metadata scrub";
 constexpr int kScrubFormat = 1;
-constexpr Duration kSettling = 100ms;  // the delay after the start, and before rechecking for missing files
+// The delay before scrubbing starts, and before a second look for database files that seemed missing.
+constexpr Duration kSettling = 100ms;
 constexpr Duration kKeepPosition = 60s;
 constexpr Duration kLookAtFiles = 2s;
-constexpr int kLookPause = 200;          // if a check for missing files is slow, wait this many times its duration
-constexpr uint64_t kVerifyShare = 50;    // checks between passes average 1/50 of the scrub rate
+// Between two checks for missing files, wait at least this many times as long as the last check took.
+constexpr int kLookPause = 200;
+// The extra checks of all tables between scheduled passes are spaced to average at most 1/50 of the scrub rate.
+constexpr uint64_t kVerifyShare = 50;
 constexpr uint64_t kAtOnce = 256 << 10;  // bytes to read between two sleeps
 
 }  // namespace
@@ -161,7 +164,9 @@ void MetadataScrubber::Run() {
   }
   Keep(false);
   const Duration every = options_.scrub_every;
-  bool searched = !position_.damaged.empty();  // whether a pass has already looked for damage that a read reported
+  // Damage that an ordinary read reports triggers one extra pass over the tables. True if that pass is no longer
+  // needed.
+  bool searched = !position_.damaged.empty();
   while (!thread_.stopping()) {
     LookAtFiles();
     // Set the gauge again on each iteration, because a primary that steps down clears all gauges.

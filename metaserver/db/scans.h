@@ -14,15 +14,15 @@ struct NumberPage {
   static constexpr uint64_t kEnd = UINT64_MAX;
 
   std::set<uint64_t> numbers;
-  uint64_t next = kEnd;  // the page is complete below this number
+  uint64_t next = kEnd;  // every number below this one has been scanned; the next page starts here
 
-  // Adds the numbers of `other`, and cuts the result off where either page stops being complete.
+  // Adds the numbers of `other`, keeping only those below the lower `next` of the two pages.
   void Merge(const NumberPage& other);
 };
 
-// Lists a directory's bucket numbers or a file's extent indices, starting at `first` (a DentryKey or an ExtentKey).
-// With `past`, also lists those that any snapshot may have; the caller must read each in its snapshot to see if it
-// exists there.
+// Lists the numbers of a directory's hash buckets of entries, or a file's extent indices, starting at `first` (a
+// DentryKey or an ExtentKey). With `past`, also lists the numbers that any snapshot may have; the caller must read each
+// in its snapshot to see if it exists there.
 Task<Result<NumberPage>> ScanNumbers(Store& store, Key first, size_t limit, bool past);
 
 // Reads a key range in pages, with one Store::Scan each. Owner: the coroutine that awaits it.

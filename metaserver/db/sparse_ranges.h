@@ -32,20 +32,23 @@ class SparseRanges {
     Key key;
     bool deleted;
   };
-  using Ranges = std::map<Key, Key>;    // maps each range's first key to its end; ranges don't touch or overlap
-  using Listed = std::map<Key, TxnId>;  // the keys that may exist in the ranges, each with its last transaction
+  using Ranges = std::map<Key, Key>;  // maps each range's first key to its end; ranges don't touch or overlap
+  // The keys that may exist inside the tombstone-filled ranges, each with the last transaction that changed it.
+  using Listed = std::map<Key, TxnId>;
   // A scan's next action.
   struct Step {
     enum { kRead, kJump, kIterate } how;
-    Key key;  // kRead: the key to read; kJump: where to go; kIterate: where to call From again
+    // For kRead, the key to look up. For kJump, the end of the range to skip. For kIterate, the key at which to stop
+    // iterating and call From again.
+    Key key;
   };
 
   Step From(const Key& key, bool inclusive);
   // Records that a scan found no live key in `range`, except its first key if `first_exists`. `cost` is the number of
   // key comparisons that this took.
   void Learn(const ScanRange& range, bool first_exists, uint64_t cost);
-  // Frees the ranges that were discarded, and the changes that all scans already see. Doing that in Changed would delay
-  // writes.
+  // Frees the discarded ranges, and the entries of `changes_` that all scans already see. Freeing them in Changed would
+  // delay writes.
   void Tidy();
 
   Ranges::iterator RangeOf(const Key& key);
@@ -55,7 +58,7 @@ class SparseRanges {
   std::mutex mutex_;  // guards what follows
   Ranges ranges_;
   Listed listed_;
-  std::deque<Change> changes_;  // recent changes, including all after `seen_`
+  std::deque<Change> changes_;  // recent writes and deletions, including all after transaction `seen_`
   TxnId seen_;
   std::pair<Ranges, Listed> forgotten_;  // discarded entries that Tidy has yet to free
 };
