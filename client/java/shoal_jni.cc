@@ -53,7 +53,7 @@ int IsInterrupted(void*, const struct shoal_progress*) {
   jboolean interrupted = JNI_FALSE;
   if (machine->GetEnv(reinterpret_cast<void**>(&env), JNI_VERSION_10) == JNI_OK) {
     interrupted = env->CallStaticBooleanMethod(waits, gives_up);
-    // The JVM ran out of memory or stack. Answer "not interrupted": the library will ask again.
+    // An exception means that the JVM is out of memory or stack. Answer "not interrupted": the library will ask again.
     if (env->ExceptionCheck()) {
       env->ExceptionClear();
       interrupted = JNI_FALSE;
