@@ -43,11 +43,12 @@ constexpr uint32_t kFscryptKeyPresent = 2;
 struct EncryptedDirectory {
   std::string path;
   Descriptor open;
-  std::optional<std::array<uint8_t, 16>> key;  // its identifier, if the policy has version 2
+  std::optional<std::array<uint8_t, 16>> key;  // the key's identifier, for version 2 policies
   const EncryptedDirectory* next = nullptr;    // next in the list of watched directories
 };
 
-std::atomic<const EncryptedDirectory*> watched_for_locking{nullptr};  // never freed
+// Head of the list of directories that ExitIfLocked checks. Its entries are never freed.
+std::atomic<const EncryptedDirectory*> watched_for_locking{nullptr};
 
 // Returns the nearest existing directory at or above `path`, if it is encrypted. It walks up because no name can be
 // found below a locked directory.
@@ -66,8 +67,8 @@ std::optional<EncryptedDirectory> FindEncrypted(std::string path) {
   return found;
 }
 
-// Returns whether the encrypted directory is locked. A partly removed key counts as locked too: files that were open
-// stay usable then, but the others do not.
+// Returns whether the encrypted directory is locked. It also counts as locked if the key's removal is incomplete, in
+// which state only the files that were already open stay usable.
 bool IsKeyMissing(const EncryptedDirectory& directory) {
   if (!directory.key) {
     const int probe = open(directory.path.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
@@ -100,8 +101,8 @@ void WatchForLocking(const std::string& path) {
   while (!watched_for_locking.compare_exchange_weak(directory->next, directory)) {
   }
   if (directory->next) return;
-  // Poll once a second. Otherwise an idle server would keep its files open and readable, and the locking would stay
-  // incomplete.
+  // Check once a second whether a directory was locked. Otherwise an idle server would keep its files open, and fscrypt
+  // can't finish locking a directory while files in it are open.
   std::thread([] {
     for (;; std::this_thread::sleep_for(std::chrono::seconds(1))) ExitIfLocked();
   }).detach();

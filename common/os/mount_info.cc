@@ -59,8 +59,8 @@ std::optional<MountEntry> FindMount(std::string_view mountpoint) {
   std::vector<MountEntry> mounts = ReadMountTable();
   std::erase_if(mounts, [&](const MountEntry& mount) { return mount.mountpoint != mountpoint; });
   for (auto it = mounts.rbegin(); it != mounts.rend(); ++it) {
-    // A moved mount keeps its position in the table, so the last entry is not always on top. Take the last one that no
-    // other mount covers.
+    // A moved mount keeps its position in the table, so the last entry is not always on top. Take the last entry that
+    // has no other entry mounted over it.
     const auto covers = [&](const MountEntry& other) { return other.parent_id == it->id && other.id != it->id; };
     if (std::ranges::none_of(mounts, covers)) return *it;
   }

@@ -13,7 +13,7 @@
 namespace shoal {
 namespace {
 
-constexpr long kPidfdOpen = 434, kCloseRange = 436;  // the same on amd64 and arm64
+constexpr long kPidfdOpen = 434, kCloseRange = 436;  // system call numbers, the same on amd64 and arm64
 constexpr unsigned kCloseRangeUnshare = 2;
 // Caps the loop that closes descriptors, as containers may allow a billion.
 constexpr rlim_t kMostDescriptors = 1 << 20;

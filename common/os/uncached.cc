@@ -74,8 +74,8 @@ ssize_t ReadAll(int fd, uint64_t offset, uint8_t* into, size_t size) {
   return static_cast<ssize_t>(done);
 }
 
-// Reads with O_DIRECT where that needs units larger than 4096 bytes, such as OpenZFS records. Reads the enclosing units
-// and copies out the requested range.
+// Reads with O_DIRECT from a file that needs an alignment larger than 4096 bytes, such as the OpenZFS record size.
+// Reads the enclosing aligned blocks, and copies out the requested range.
 Result<size_t> ReadWholeUnits(int fd, const std::string& path, uint64_t offset, std::span<uint8_t> into) {
   const uint64_t unit = DirectAlignment(fd);
   const Descriptor direct = unit > kBlock && std::has_single_bit(unit) ? OpenDirect(fd, O_RDONLY, unit) : Descriptor();

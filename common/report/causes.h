@@ -19,8 +19,8 @@ std::string EffectsText(const pb::Overview& overview, std::string_view cause, st
 // Returns one line of advice for each distinct next step of the health checks that are consequences of `cause`.
 std::string AdviceForEffects(const pb::Overview& overview, std::string_view cause, std::string_view indent);
 
-// Returns whether chunks lack copies or parts only for want of another server: each such chunk already has at least as
-// many as there are live servers.
+// Returns whether the only reason why chunks lack replicas or erasure-coded parts is that there are too few servers:
+// each such chunk already has at least as many replicas or parts as there are live servers.
 bool LacksSpareServer(const pb::Overview& overview);
 
 }  // namespace shoal

@@ -13,8 +13,8 @@ namespace {
 // The keys whose values are user-chosen names, which may not be UTF-8.
 constexpr std::string_view kNames[] = {"path",      "name",       "host", "rack",   "rack_label", "asked",
                                        "directory", "mountpoint", "disk", "server", "backup",     "newest"};
-// The keys whose values are 64-bit ids. A plain "id" counts as one only from kSmallId on, since a server's id is a
-// small number.
+// The JSON keys whose values are 64-bit ids. The key "id" is treated likewise only if its value is at least kSmallId,
+// since it is also used for server ids, which are small.
 constexpr std::string_view kIds[] = {"inode", "chunk", "instance", "session", "run"};
 constexpr uint64_t kSmallId = 1ull << 32;
 

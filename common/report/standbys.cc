@@ -44,7 +44,7 @@ std::string WhyItWouldStop(const pb::StandbyStatusResponse& status, const std::s
     votes += stays && Votes(one) ? 1 : 0;
   }
   if (complete == 0) return "no other metaserver is in sync";
-  if (lost == 0) return {};  // neither the primary nor an in-sync standby fails, so etcd is not needed
+  if (lost == 0) return {};  // neither the primary nor an in-sync standby would fail, so etcd need not record a change
   if (!status.record_problem().empty()) return "etcd has no majority";
   return 2 * votes > status.members_size() ? "" : "etcd would have no majority";
 }

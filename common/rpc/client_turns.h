@@ -71,8 +71,8 @@ class ClientTurns : public std::enable_shared_from_this<ClientTurns> {
   const void* last_ = nullptr;  // the client served last
   SteadyTime began_{}, contested_until_{};
   std::deque<Waiter> waiting_;
-  // Clients that used up their time slice in this loop iteration. They join waiting_ at its end, after the clients that
-  // have arrived during it.
+  // Clients that used up their time slice in this loop iteration. When the iteration ends, they are appended to
+  // waiting_, so that the clients that arrived meanwhile go first.
   std::deque<Waiter> cut_short_;
   SteadyTime waits_since_{};  // no client in waiting_ has been served since this time
 };

@@ -171,8 +171,8 @@ Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& res
   hello_.set_host(hello.host().substr(0, 100));
   hello_.set_test_hooks(hello.test_hooks().substr(0, 200));
   // If the peer belongs to another cluster but may have our key, finish the handshake before refusing it, so that the
-  // `admit` callback is told of the peer. Leave our role out of the response: a peer that took us for its metaserver
-  // would adopt our incarnation number, which counts restores of the metadata.
+  // `admit` callback learns of the peer. Leave our role out of the response to such a peer. Otherwise it might take us
+  // for its metaserver, and adopt our incarnation number (the count of restores of the metadata).
   if (Status same = CompareClusters(); same) {
     response.set_role(context_.role);
     response.set_cluster_uuid(context_.cluster());
@@ -302,7 +302,7 @@ bool ConnectionImpl::IsKeyDropped() {
 // restore from a backup). This tells the operator that this metaserver has been replaced by a restored one.
 void ConnectionImpl::NoteSuperseded() const {
   if (context_.role != pb::ROLE_METASERVER || peer_incarnation_ <= context_.incarnation.load()) return;
-  if (context_.incarnation.load() == 0) return;  // a standby that is joining
+  if (context_.incarnation.load() == 0) return;  // a standby that is still joining has no incarnation yet
   static std::atomic<uint32_t> said{0};
   if (said.exchange(peer_incarnation_) == peer_incarnation_) return;
   LogError(

@@ -38,7 +38,7 @@ class ForkGate {
     forking_.unlock();
   }
   void OpenInChild() {
-    inside_ = 0;  // a thread of the parent may have counted itself in Enter just before backing out
+    inside_ = 0;  // a parent's thread may have been in Enter, about to undo its increment
     Open();
   }
 

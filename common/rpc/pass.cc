@@ -19,7 +19,8 @@ void Append(std::string* text, T number) {
   text->append(reinterpret_cast<const char*>(&number), sizeof number);
 }
 
-// Returns `said` followed by a keyed hash of `said` and `about`. `about` is not included: the verifier supplies it.
+// Returns `said` followed by a keyed hash over `said` and `about`. The result does not contain `about`, which the
+// verifier must know.
 std::string Prove(const ClusterKey::Secret& secret, const std::string& said, const std::string& about) {
   const auto hash = rpc_internal::KeyedHash(secret, said + about);
   return said + std::string(hash.begin(), hash.begin() + kHashSize);

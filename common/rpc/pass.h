@@ -20,7 +20,7 @@ inline constexpr Duration kPassEpoch = 600s;
 
 // The client key and the chunk for which a pass (a capability for chunk access) is valid.
 struct PassSubject {
-  uint32_t serial = 0;  // of the client's key
+  uint32_t serial = 0;  // serial number of the client's key
   ChunkId chunk;
   ChunkVersion version;
 };

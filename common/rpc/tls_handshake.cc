@@ -21,9 +21,10 @@ constexpr char kSealFormat = 1;
 constexpr size_t kSealNonce = 16, kSealTag = 16;
 // Bytes of an identity's name plus padding, so that the message length does not reveal the name's length.
 constexpr size_t kIdentitySize = 255;
-constexpr size_t kRightsSize = 127;  // padded size of a client key's identity, which may list many groups
+constexpr size_t kRightsSize = 127;  // a client key's identity is padded to at least this many bytes
 constexpr size_t kMaxIdentityName = 200;
-constexpr size_t kMaxSealed = 1024;          // leaves room for restrictions that later versions may add
+// Most bytes of an encrypted identity. It leaves room for restrictions that later versions may add.
+constexpr size_t kMaxSealed = 1024;
 constexpr uint8_t kSuite[2] = {0x13, 0x01};  // TLS_AES_128_GCM_SHA256
 
 // Encrypts or decrypts `in` with AES-256-GCM. Returns false on failure, such as a wrong tag.

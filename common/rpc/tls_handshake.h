@@ -48,7 +48,7 @@ class TlsHandshake {
   Result<bool> Take(std::string_view received);
   std::string Output();
 
-  // The next three require that the handshake is done.
+  // binding, Finish and peer require that the handshake is done.
   const std::string& binding() const { return binding_; }  // a value that both ends share, unique to this connection
   Result<std::unique_ptr<TlsStream>> Finish(uint64_t records_per_key = TlsStream::kRecordsPerKey);  // call after Output
   const KnownPeer& peer() const { return peer_; }  // on a server: the client that has connected

@@ -12,7 +12,7 @@ namespace shoal::rpc_internal {
 namespace {
 
 constexpr size_t kRecordContent = SSL3_RT_MAX_PLAIN_LENGTH;
-constexpr size_t kRecordOverhead = 22;  // header, type and tag
+constexpr size_t kRecordOverhead = 22;  // bytes per TLS record for its header, content type and AES-GCM tag
 constexpr size_t kSmallInput = 4 << 10, kUsualInput = 32 << 10, kLargeInput = 512 << 10;
 
 // Copies in steps of 128 bytes instead of with one memcpy. TLS records lie at unaligned addresses, and for those the

@@ -33,7 +33,8 @@ constexpr int kMaxIovecs = 64;
 // and TCP_KEEPIDLE).
 constexpr int kUnacknowledgedMs = 8000, kProbeAfterSeconds = 10, kProbeEverySeconds = 2;
 
-std::atomic<size_t> unsent_answers{0}, receiving{0};  // bytes, summed over all connections
+// Bytes of unsent answers, and of partly received large frames, each summed over all connections.
+std::atomic<size_t> unsent_answers{0}, receiving{0};
 
 bool MuchUnsent() { return unsent_answers.load(std::memory_order_relaxed) > kMuchUnsent; }
 bool MuchReceiving() { return receiving.load(std::memory_order_relaxed) > kMuchReceiving; }
@@ -190,7 +191,7 @@ void Wire::Watch() {
   if (HasHalfFrame() && !OverCredit() &&
       now - progress_in_ > (large_ && MuchReceiving() ? kScarceTimeout : kStallTimeout))
     return End({ErrorCode::kTimeout, "the other end sent an incomplete frame"});
-  CheckCredit();  // other connections may have freed memory, which raises this one's limit
+  CheckCredit();  // resume reading if other connections have freed enough memory
   watch_timer_.reset();
   WatchSoon();
 }

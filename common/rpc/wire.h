@@ -160,8 +160,8 @@ class Wire : public std::enable_shared_from_this<Wire> {
   // Shared by the owner's event loop and `loop_`. The counters are in bytes.
   std::atomic<uint64_t> taken_total_{0}, received_total_{0};
   std::atomic<size_t> sealed_unsent_{0};
-  std::atomic<size_t> queued_responses_{0};  // answers not yet sent
-  std::atomic<size_t> in_transit_{0};        // received frames not yet delivered on the owner's loop
+  std::atomic<size_t> queued_responses_{0};  // bytes of answers not yet sent
+  std::atomic<size_t> in_transit_{0};        // bytes of received frames not yet delivered on the owner's loop
   std::atomic<bool> trusted_{false};
 
   // Used only on `loop_`, the event loop that does the socket I/O.
@@ -177,7 +177,8 @@ class Wire : public std::enable_shared_from_this<Wire> {
   std::deque<OutFrame> out_;
   size_t out_offset_ = 0;  // bytes of out_.front() already sent
   bool waiting_writable_ = false;
-  // Requests in progress: their total bytes, their number, and how many of them may be waiting for a later request.
+  // For the requests in progress: request_cost_ is their total bytes, requests_ their number, and parked_ the number of
+  // them that may be waiting for a later request on this connection.
   size_t request_cost_ = 0, requests_ = 0, parked_ = 0;
   // Never expires. The reader waits on it while flow control blocks reading, and CheckCredit cancels it to wake the
   // reader.

@@ -162,7 +162,7 @@ void Wire::Arrive(InFrame frame) {
     request_cost_ += frame.cost;
     ++requests_;
   }
-  if (!apart()) return listener_.lock()->Deliver(std::move(frame));  // Run keeps the listener alive
+  if (!apart()) return listener_.lock()->Deliver(std::move(frame));  // lock() can't fail: Run holds a reference
   in_transit_ += frame.cost;
   arrived_.push_back(std::move(frame));
 }

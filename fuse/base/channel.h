@@ -22,11 +22,13 @@ inline constexpr std::string_view kOptions = "options";
 // Carries the mount's descriptors (HandoverFds), and asks a new worker process whether it could take the mount over.
 // Answer: kOk or kFailed.
 inline constexpr std::string_view kCheck = "check";
-inline constexpr std::string_view kGo = "go";  // carries HandoverFds: start serving, as no other worker runs any more
+// Tells a new worker to start serving, as no other worker runs any more. Carries the mount's HandoverFds.
+inline constexpr std::string_view kGo = "go";
 // Asks the worker process to finish its requests and exit, so that another can take over. It answers kOk and exits, or
 // answers kFailed and goes on serving.
 inline constexpr std::string_view kRetire = "retire";
-inline constexpr std::string_view kStop = "stop";  // text: the number of a signal that asks for unmounting
+// Tells the worker to unmount. The text is the number of the signal that asked for that.
+inline constexpr std::string_view kStop = "stop";
 // Sent by a worker to its keeper.
 inline constexpr std::string_view kAttach = "attach";  // carries the Place and descriptor of an Attachment
 // The worker process now serves the mount. The mount's first worker also sends the device number and the mount's
@@ -57,8 +59,8 @@ using HandoverFds = std::vector<Descriptor>;
 std::vector<int> DescriptorsOf(const HandoverFds& fds);
 // Returns whether the FUSE connection of this /dev/fuse descriptor is still alive.
 bool Stands(const Descriptor& fuse);
-// The bytes of the mount's shared memory (the last of the HandoverFds) that the keeper and the workers lock to show
-// that they are alive. These fcntl locks belong to a process, and end with it.
+// Offsets in the mount's shared memory (the last of the HandoverFds). To show that they are alive, the keeper (the
+// supervisor process) locks kKeeperByte, and its workers lock kWorkersByte. These fcntl locks end with the process.
 inline constexpr off_t kKeeperByte = 0, kWorkersByte = 1;
 bool LockByte(const Descriptor& memory, off_t byte, short type);
 

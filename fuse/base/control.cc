@@ -105,7 +105,8 @@ Status WaitForWriteOut(const std::string& device, Duration timeout) {
   const MountWatch worker(device);
   const Descriptor connection = ConnectUnix(WriteOutName(device), SOCK_STREAM);
   if (!worker.connected() || !connection) return Fail(ErrorCode::kUnavailable);
-  const bool killed = worker.killed();  // if so, don't wait, but still read any loss that it has reported
+  // If the worker was killed, don't wait for it, but still read any data loss that it has reported.
+  const bool killed = worker.killed();
   if (!killed && !PollFor(connection.get(), timeout)) return Fail(ErrorCode::kTimeout);
   TRY(HearLoss(connection.get()));
   // The mount's process closes the connection when it has written everything, but also when it crashes or is replaced.

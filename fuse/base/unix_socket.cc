@@ -76,7 +76,7 @@ bool IsUnconfined(int socket) {
   };
   if (peer.uid != 0) return peer.uid == geteuid() && shares("pid");
   // Reject root of another user namespace, since anybody has all capabilities in a namespace of their own. If the
-  // peer's namespaces can't be read, it is more privileged than this process, so go on.
+  // peer's namespaces can't be read, the peer is more privileged than this process, so skip this check.
   if (!shares("user") && !hidden) return false;
   __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, peer.pid};
   __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3]{};

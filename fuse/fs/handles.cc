@@ -46,7 +46,7 @@ Task<void> UnlockAll(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t owner
 Op UnlockAndRemove(MountFs& fs, FileHandle* file, uint64_t flock_owner) {
   Using<FileHandle> use(fs, file);
   const CredPtr cred = std::make_shared<const client::Cred>(file->handle->cred());
-  fs.RemoveFile(file);  // takes effect when `use` is destroyed
+  fs.RemoveFile(file);  // the handle stays valid until `use` is destroyed
   if (flock_owner) co_await UnlockAll(fs, cred, file, flock_owner, true);
   const std::map<uint64_t, Record> owners = std::exchange(file->lock_owners, {});
   for (const auto& saved : owners) {

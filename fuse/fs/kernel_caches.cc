@@ -24,7 +24,8 @@ constexpr Duration kGivenUp = 10s;
 constexpr Duration kGivenUpInexact = 200ms;
 
 // How long to wait for a notification to the kernel about a moved directory, before assuming that it is blocked on a
-// kernel lock. The mount falls back on giving the directory a new inode number only after the longer wait.
+// kernel lock. kLongWait applies where a timeout would make the mount give the directory a new inode number; kShortWait
+// applies otherwise.
 constexpr Duration kShortWait = 5ms, kLongWait = 250ms;
 constexpr Duration kForgetComes = 5ms;  // how long to wait for a FORGET, which the kernel sends at once
 constexpr Duration kReleasesCome = 1s;
@@ -179,7 +180,7 @@ bool KernelCaches::HasPages(InodeId file) const {
 
 void KernelCaches::Copied(KernelFile& file, uint32_t thread) {
   file.pages.copied = true;
-  if (thread == 0) return;  // 0 stands for every thread in another pid namespace
+  if (thread == 0) return;  // don't record id 0, which all threads in other pid namespaces share
   copier_ = thread;
   copied_at_ = std::chrono::steady_clock::now();
 }

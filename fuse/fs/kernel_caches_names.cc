@@ -15,18 +15,18 @@
 namespace shoal::fuse {
 namespace {
 
-// How long the kernel may cache a name (dentry): the first time, and if it asks again soon. Another mount that changes
-// the directory may have to wait this long: always if our kernel can't expire names on request, and otherwise only if
-// the directory stays locked in the kernel.
+// How long the kernel may cache a name (dentry). Each pair has the timeout for a first lookup, and the one for a name
+// that is looked up again soon. kWithExpiry is for kernels that can expire names on request; another mount that changes
+// the directory then waits for the timeout only if the directory stays locked. With kWithoutExpiry, it always waits.
 constexpr NameTimeouts kWithoutExpiry{100ms, 1s}, kWithExpiry{100ms, 2s};
 // The dentry timeout that Shoal 0.5.0 and earlier use on kernels with FUSE_NOTIFY_INC_EPOCH. After an upgrade of a
 // running mount, names may still be cached for this long.
 constexpr Duration kOlderTimeout = 15s;
-constexpr size_t kNamesAtOnce = 1000;  // names per batch, which expires in a few milliseconds
+constexpr size_t kNamesAtOnce = 1000;  // names per batch; the kernel expires this many in a few milliseconds
 
-// Returns the time left until the kernel treats a name with the deadline `until` as timed out. The kernel counts in
-// ticks, which its coarse clock shows. It rounds timeouts up, and a name is still valid in its last tick, so add two
-// ticks.
+// Returns the time left until the kernel treats a cached name with the deadline `until` as timed out. The kernel counts
+// time in ticks, as CLOCK_MONOTONIC_COARSE does. Add two ticks: one because it rounds timeouts up, and one because a
+// name is still valid during its last tick.
 Duration LeftInTicks(SteadyTime until) {
   timespec now{}, tick{};
   clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
@@ -81,9 +81,10 @@ Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root)
 }
 
 Duration KernelCaches::MayCache(InodeId directory, const std::string& name, uint32_t thread, bool listed) {
-  // Before it expires a name, the mount waits until the thread that asked for it has processed the answer. It can't
-  // observe a thread in another pid namespace (id 0), so names are not cached for those. A listing is the exception: it
-  // holds the directory's lock until it is processed, and expiry waits for that lock.
+  // Before the mount expires a name, it waits until the thread that asked for the name has processed the answer. It
+  // can't observe threads in other pid namespaces (id 0), so their names get no cache time. Names in a directory
+  // listing are the exception: the kernel holds the directory's lock until it has processed the listing, and expiry
+  // waits for that lock.
   if (!names_ || (thread == 0 && !(listed && expiry_works_))) return {};
   const SteadyTime now = std::chrono::steady_clock::now();
   NameTimeouts timeouts = expiry_works_ ? kWithExpiry : kWithoutExpiry;
@@ -149,9 +150,9 @@ Task<void> KernelCaches::Expire(InodeId directory, std::vector<std::string> name
     const Notifications calls = {notifier_.ExpireNames(fs_.NodesOf(directory), std::move(some))};
     co_await notifier_.Await(calls, kNamesLocked);
     if (AreDone(calls)) continue;
-    // The request that the kernel expire its cached names is blocked on the directory's lock. Invalidate the
-    // directory's attributes, so that the kernel must ask the mount before it resolves a path through it. If the
-    // metaserver is unreachable, that request blocks or fails, so no stale name is used.
+    // The expiry of the names is blocked on the directory's lock. Invalidate the directory's attributes, so that the
+    // kernel must fetch them before it resolves a path through the directory. If the metaserver is unreachable, that
+    // fetch blocks or fails, so no stale name is used.
     DropAttributes(directory);
     while (!AreDone(calls) && TimeLeft(directory) > Duration())
       co_await notifier_.Await(calls, 1ms + TimeLeft(directory));
@@ -171,8 +172,8 @@ Task<void> KernelCaches::OutwaitNames(InodeId directory) {
 }
 
 // Expires all names that the kernel cached before this process took over the mount. An older release may have given
-// them a much longer timeout, which another mount would have to wait out if their directory is locked when it wants to
-// change it.
+// them a much longer timeout. If they stayed cached, another mount that changes their directory while it is locked in
+// our kernel would have to wait for that whole timeout.
 Task<void> KernelCaches::ExpireInherited() {
   if (inherited_until_ <= std::chrono::steady_clock::now()) co_return;
   const std::vector<InodeId> directories = cached_.Directories();

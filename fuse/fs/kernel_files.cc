@@ -74,8 +74,9 @@ void KernelFiles::Share(KernelFile& file) {
   if (!std::exchange(file.shared, true)) file.saved.shared = fs_.ledger().Put(RecordKind::kShared, file.inode.value);
 }
 
-// Once other mounts may have changed the file (`shared`), the kernel's size may be stale, and opening the file again
-// does not correct it. So the risk is then recorded even for a handle that was opened under the current lease.
+// Sets `may_be_zeroed` if the kernel's cached file size may be stale. Opening the file again does not correct that
+// size. So once other mounts may have changed the file (`shared`), this applies even to a handle that was opened under
+// the current lease.
 void KernelFiles::GivesPages(KernelFile& file, uint64_t opened) {
   if (!file.shared && fs_.engine().HeldSince(file.inode, opened)) return;
   Share(file);

@@ -29,8 +29,9 @@ class KernelFiles {
  public:
   // What the kernel does with the attributes in an answer.
   enum class Use {
-    kRead,    // GETATTR through a handle: the kernel then reads by its own size, even if it discards ours
-    kCheck,   // any other GETATTR: the kernel may then check permissions, by the old ones if it discards ours
+    // GETATTR through a handle, before a read. If the kernel discards the answer, it reads with its old file size.
+    kRead,
+    kCheck,   // Any other GETATTR. If the kernel discards the answer, it may check access against its old permissions.
     kLookup,  // LOOKUP: if the kernel discards the attributes, it sends a GETATTR before it checks permissions
     kForced,  // CREATE, LINK: the kernel always applies the attributes, however late the requesting thread runs
     // SETATTR: the kernel always applies the attributes. It runs no write meanwhile, and during a truncation an
@@ -60,9 +61,9 @@ class KernelFiles {
   void UsesPages(KernelFile& file);
   // Records that other mounts can change the file while it is open on this mount.
   void Share(KernelFile& file);
-  // Call when the kernel reads pages through a handle that was opened at the time `opened` (Engine::LeaseClock). If the
-  // mount has not held the file's lease ever since, the kernel's size may be too small. This then records that the
-  // kernel may later zero the part of those pages beyond that size.
+  // Call when the kernel reads pages through a handle that was opened at the time `opened` (Engine::LeaseClock). Unless
+  // the mount has held the file's lease ever since, the kernel's cached file size may be too small, and the kernel may
+  // later zero valid bytes beyond it. This function records that risk in PageState::may_be_zeroed.
   void GivesPages(KernelFile& file, uint64_t opened);
 
   // ---- answers (kernel_files_answers.cc) ----
@@ -77,9 +78,9 @@ class KernelFiles {
   // known to the kernel. `thread` is 0 for a directory listing. `forced` means that the kernel never discards this kind
   // of answer.
   void Told(const client::Attr& attr, uint32_t thread, bool forced);
-  // Returns whether `attr` says that the file has no blocks, although a program may have written to it through a
-  // mapping. `tar --sparse` would not read such a file. So the kernel must not cache these attributes, and must write
-  // the dirty pages back before it gets them.
+  // Returns whether `attr` shows no allocated blocks, although a program may have written to the file through a
+  // mapping. `tar --sparse` would take such a file for one big hole. So the kernel must not cache these attributes, and
+  // must write its dirty pages back before it is given the attributes.
   bool MayHideStores(const client::Attr& attr) const;
   // Returns whether the size that the kernel has for the file is known to be at least the true size.
   bool IsSized(const KernelFile& file) const;

@@ -52,9 +52,10 @@ Task<void> KernelFiles::Prepare(client::Attr* attr, uint32_t thread, Use use) {
       if (use == Use::kRead && sizes.MayBeTooLong(*file, attr->size)) co_await sizes.Lower(*file, *attr);
       if (use == Use::kCheck && !file->Has(PermissionsOf(*attr)) && MayAwaitProbe(thread))
         co_await SetPermissions(*file, *attr);
-      // Raising the kernel's size takes a FUSE_NOTIFY_STORE, which makes the kernel discard this answer. So skip that
-      // if the answer brings new permissions or a new link count. Raise it regardless for a read, which needs the size,
-      // and for stat(2), which shows the answer's attributes anyway and whose caller may go on to map the file.
+      // Raise the file size cached in the kernel if it may be too small. That takes a FUSE_NOTIFY_STORE, which makes
+      // the kernel discard this answer, so skip it if the answer brings new permissions or a new link count. Two cases
+      // never skip it: a read needs the size; and stat(2) returns even discarded attributes, and its caller may go on
+      // to map the file.
       const bool raises = !IsSized(*file) && file->handles.all > 0 &&
                           (use == Use::kRead || !HasNewAccess(*file, *attr) || IsInStat(thread));
       if (raises) co_await Raise(*file, *attr, clock);

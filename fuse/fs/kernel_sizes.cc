@@ -18,11 +18,11 @@ namespace shoal::fuse {
 namespace {
 
 constexpr Duration kLookAtThread = 1ms;
-constexpr Duration kSizeTimeout = 10s;  // timeout for a helper thread to set the kernel's size
-constexpr Duration kTopLockHeld = 2s;   // how long that thread may be blocked on the mount point's lock
+constexpr Duration kSizeTimeout = 10s;  // timeout for a helper thread to set a file's size in the kernel
+constexpr Duration kTopLockHeld = 2s;   // how long a lookup thread may be blocked on the mount root's directory lock
 constexpr int kProbeTries = 16;
-// Stop waiting for a thread that zeroes a cached page once it is asleep at this many polls in a row: it is then blocked
-// on something slower than a read.
+// AwaitZeroing stops waiting for the thread that zeroes a cached page after finding it asleep this many times in a row.
+// The thread is then blocked on something slower than a read.
 constexpr int kLooksAsleep = 20;
 constexpr size_t kMaxStores = 16;  // limit on pending FUSE_NOTIFY_STOREs per file; each takes a thread
 constexpr size_t kMaxStuckProbes = 4;
@@ -193,9 +193,9 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lower
   }
   if (!file.size) co_return false;
   uint64_t& most = file.size->most;
-  // Decide whether the kernel has accepted the size. If the lookup thread has finished, its statx shows that. Otherwise
-  // it is blocked on a page beyond the new end, which happens only after the size is set, unless it is in another
-  // LOOKUP (probe->thread is then 0).
+  // Decide whether the kernel has accepted the new size. If the lookup thread has finished, its statx result shows
+  // that. Otherwise the thread is blocked, either in a further LOOKUP (probe->thread is 0), which proves nothing, or on
+  // a page beyond the new end, which it reaches only after it has set the size.
   const bool taken = AreDone(sent) ? probe->seen && probe->seen->size <= most : probe->thread != 0;
   if (!taken) most = std::max(most, probe->most_before);
   const KernelFile::Permissions told = PermissionsOf(probe->attr);

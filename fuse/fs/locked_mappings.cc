@@ -88,7 +88,9 @@ Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, uint32_t thread, 
     co_await fs_.caches().Drop(file.inode, false);
     co_await engine.StoreMapped(*handle.handle);
   } else {
-    co_await StoreWriteBacks(handle);  // the process may have written to a mapping and then unmapped it
+    // Flush the pages that the kernel has already written back: the process may have written to a mapping and then
+    // unmapped it.
+    co_await StoreWriteBacks(handle);
   }
   if (!mapped) co_return Status();
 

@@ -21,10 +21,11 @@ using Scope = PinSuspects::Scope;
 constexpr Duration kLongestWait = 1s;
 // The time allowed between the lookup of a file and the creation of its bind mount or O_PATH descriptor.
 constexpr Duration kPinFollows = 10ms;
-// When more opens than this are pending, AwaitKept returns without waiting for its file to be opened. Each such wait
-// occupies one of the tasks that invalidate cached pages after leases are lost.
+// When more opens than this are pending, AwaitKept returns without waiting for its file to be opened. Otherwise its
+// callers could tie up all the tasks that invalidate cached pages after leases are lost.
 constexpr size_t kMaxAwaitedOpens = 16;
-// Least interval between searches that check whether the kept files are still in use.
+// Least interval between the searches of /proc that check whether a bind mount or an O_PATH descriptor still refers to
+// each file that this class keeps open.
 constexpr Duration kRecheckEvery = 1s;
 
 SteadyTime Now() { return std::chrono::steady_clock::now(); }
@@ -49,7 +50,7 @@ PinnedFiles::PinnedFiles(MountFs& fs)
 
 bool PinnedFiles::IsDue() {
   pollfd table{.fd = table_.get(), .events = POLLPRI, .revents = 0};
-  table_changed_ |= poll(&table, 1, 0) > 0;  // poll reports each change of the mount table only once
+  table_changed_ |= poll(&table, 1, 0) > 0;  // remember the change, as poll reports it only once
   return table_changed_ || suspects_.Affordable(Now()) != Scope::kNone;
 }
 
@@ -113,8 +114,8 @@ Task<void> PinnedFiles::SearchOnce() {
     const std::vector<std::string> processes = scope == Scope::kAll ? Processes() : suspects;
     bound = FindBoundFiles(fs_.device(), processes, own_table);
     described = FindPathDescriptors(fs_.device(), scope == Scope::kAll ? processes : holders, Descriptors::kAll);
-    // For the processes that are only likely to have an O_PATH descriptor, check just the lowest descriptor numbers, so
-    // that one process with many descriptors can't use up the search's CPU budget.
+    // For the processes that are merely suspected of having an O_PATH descriptor, check just the lowest descriptor
+    // numbers, so that one process with many descriptors can't use up the search's CPU budget.
     if (scope == Scope::kSuspects) {
       std::ranges::copy(FindPathDescriptors(fs_.device(), suspects, Descriptors::kLowest),
                         std::back_inserter(described));

@@ -47,8 +47,9 @@ Task<Result<client::Attr>> RacedNames::Lookup(const client::Cred& cred, InodeId 
     }
     attr->leased = attr->leased && fs_.engine().HeldSince(attr->inode, clock);
     if (S_ISLNK(attr->mode)) break;  // path resolution goes on at the link's target, so the retry is not over yet
-    // End the thread's retry period after kLookupsOfName lookups, and otherwise extend it. Thread id 0 stands for all
-    // threads in other pid namespaces, several of which may be retrying, so its period simply times out.
+    // Stop treating the thread's lookups as a retry after kLookupsOfName of them; until then, extend the deadline.
+    // Thread id 0 stands for all threads in other pid namespaces, several of which may be retrying, so leave its
+    // deadline to run out.
     Walker& walker = WalkerOf(thread);
     const bool is_last = thread != 0 && --walker.keeps_left <= 0;
     if (thread != 0) walker.repeats_until = is_last ? SteadyTime() : std::chrono::steady_clock::now() + kRepeatTakes;

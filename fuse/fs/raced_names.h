@@ -56,7 +56,8 @@ class RacedNames {
   struct Walker {
     uint32_t thread = 0;
     SteadyTime repeats_until{};
-    SteadyTime retries_until{};  // for HasRetries: a retry that ends without an OPEN simply times out
+    // HasRetries counts the thread as retrying after ESTALE until this time, unless it sends an OPEN earlier.
+    SteadyTime retries_until{};
     int keeps_left = 0;
     InodeId parent, found;  // the directory and the result of the thread's last lookup
     std::string name;

@@ -10,8 +10,8 @@ namespace {
 
 using Following = KernelFile::Following;
 
-// The delay between giving up a file's lease to another mount and first fetching the file's size. By then the other
-// mount has its lease, or gets it before the metaserver answers, so the fetch does not overtake that mount.
+// The delay between giving up a file's lease to another mount and first fetching the file's size. It lets the other
+// mount get its lease before the metaserver answers the fetch.
 constexpr Duration kSoon = 1ms;
 constexpr Duration kSeldom = 1s;
 

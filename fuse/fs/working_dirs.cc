@@ -24,8 +24,8 @@ constexpr Duration kFirstLaterCheck = 250ms, kLastLaterCheck = 2s;
 void LookUpFrom(const std::string& directory, const std::string& path) {
   const Descriptor from(open(directory.c_str(), O_PATH | O_CLOEXEC));
   const open_how how{.flags = O_PATH | O_CLOEXEC, .mode = 0, .resolve = RESOLVE_NO_XDEV | RESOLVE_NO_SYMLINKS};
-  // Passed as an extra, unused argument. The mount reads system call arguments from /proc (PathWalks), and would take a
-  // call with the same ones for a retry of the previous call.
+  // `serial` is passed as an extra, unused argument, to make each call look different. The mount reads system call
+  // arguments from /proc (PathWalks), and would mistake a call with identical ones for a retry of the previous call.
   static std::atomic<long> serial;
   const Descriptor found(static_cast<int>(syscall(__NR_openat2, from.get(), path.c_str(), &how, sizeof how, ++serial)));
 }

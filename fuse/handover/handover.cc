@@ -14,13 +14,15 @@
 namespace shoal::fuse {
 namespace {
 
-// Timeouts for the three phases in which a mount's worker process prepares to be replaced: flush buffered writes,
-// finish running requests, stop the client engine. Their sum must stay below kUpgradeStep, the time for which the
-// supervising process waits. Programs that use the mount are blocked during the last two.
+// Timeouts for the three phases in which a mount's worker process prepares to be replaced: flush buffered writes
+// (kWriteAhead), finish running requests (kFinishRequests), stop the client engine (kFreeze). Their sum must stay below
+// kUpgradeStep, the time for which the supervising process waits. Programs that use the mount are blocked during the
+// last two phases.
 constexpr Duration kWriteAhead = 20s, kFinishRequests = 4s, kFreeze = 4s;
 constexpr Duration kReachCluster = 5s;
 constexpr Duration kLookAtRequests = 2ms;
-constexpr Duration kFinishRetries = 1s;  // the part of kFinishRequests in which retried system calls are served
+// For this first part of kFinishRequests, the worker still serves system calls that the kernel retries after ESTALE.
+constexpr Duration kFinishRetries = 1s;
 
 Task<Status> ReachCluster(EventLoop& loop, client::ClientOptions options) {
   Metrics metrics;

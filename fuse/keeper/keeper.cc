@@ -64,7 +64,8 @@ void Keeper::OnSignals() {
 
 Status Keeper::MountAnew() {
   if (!options_.socket.empty()) {
-    TRY(Channel::Listen(options_.socket));  // a wrong path must fail before anything is mounted
+    // Listen once as a test, so that a wrong socket path fails before anything is mounted.
+    TRY(Channel::Listen(options_.socket));
   }
   auto body = [this](Channel& keeper) { return MountProcess(options_, keeper).Mount(command_); };
   TRY_ASSIGN(worker_, Worker::Fork(body));
@@ -73,7 +74,7 @@ Status Keeper::MountAnew() {
   if (!serving) return Fail(std::move(serving).error());
   device_ = serving->text;
   fds_ = std::move(serving->descriptors);
-  if (fds_.empty()) return {};  // the worker attached to an existing mount, whose process serves it
+  if (fds_.empty()) return {};  // the worker reused an existing mount, which another process serves
   TRY(LockMount(true));
   // Start a watchdog process, which aborts the FUSE connection if this supervising process (the keeper) dies. Start
   // none with --socket, where another process may hold the connection open for the next keeper.

@@ -42,10 +42,10 @@ class Keeper {
 
  private:
   struct Peer : Channel {
-    bool watches = false;  // it has sent kWatch, to be told the mount's result even after a success
+    bool watches = false;  // the peer has sent kWatch, so send it the mount's result even on success
   };
 
-  // keeper.cc
+  // Defined in keeper.cc.
   Status WatchSignals();
   void OnSignals();
   Status MountAnew();
@@ -56,7 +56,7 @@ class Keeper {
   void Serve(Peer& peer);
   void Finish();
 
-  // succession.cc
+  // Defined in succession.cc.
   Result<std::unique_ptr<Worker>> Start(const Descriptor& program);
   Result<std::unique_ptr<Worker>> StartChecked(const Descriptor& program);
   Result<Message> Await(Worker& worker, std::string_view wanted, Duration timeout);
@@ -73,9 +73,10 @@ class Keeper {
   const MountOptions& options_;
   std::function<void(Attachment)> on_usable_;
   int command_;
-  Descriptor signals_, by_device_, by_path_;  // by_device_ and by_path_ are listening sockets
+  // by_device_ listens at an abstract address named after the mount's device number, and by_path_ at options_.socket.
+  Descriptor signals_, by_device_, by_path_;
   std::list<Peer> peers_;
-  HandoverFds fds_;  // empty once the file system has ended
+  HandoverFds fds_;  // /dev/fuse and the mount's shared memory; empty once the file system has ended
   Attachment to_attach_;
   Descriptor program_;  // the executable for new workers; if empty, this process is forked
   std::unique_ptr<Worker> worker_;

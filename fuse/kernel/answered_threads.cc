@@ -12,14 +12,16 @@ constexpr uint64_t kRunNs = 100'000;  // CPU time after which a thread is assume
 // CPU time after which a thread is assumed to have processed a FUSE reply with a page or a file size. It is generous
 // because a virtual machine may count time as CPU time even while its host has stopped the virtual CPU.
 constexpr uint64_t kPageRunNs = 50'000'000;
-constexpr Duration kStarved = 10s;        // assume that no runnable thread waits longer for a CPU
+constexpr Duration kStarved = 10s;        // how long to wait at most for a runnable thread to get a CPU
 constexpr Duration kRunUncounted = 10ms;  // how long to wait for a runnable thread if the kernel reports no CPU times
 constexpr Duration kSweepEvery = 20ms;
-constexpr Duration kPageLockHeld = 1s;  // assume that an invalidation keeps a page locked no longer
+// For this long after a reply, a thread that sleeps on a page lock is assumed to be waiting for an invalidation, and
+// not to have processed the reply yet.
+constexpr Duration kPageLockHeld = 1s;
 
-// Returns whether the thread sleeps on a page lock. After its READ is answered, a reader waits for the page's lock,
-// which an invalidation may have taken first. The reader then still uses the invalidated page (filemap_read_folio in
-// Linux's mm/filemap.c).
+// Returns whether the thread sleeps on a page lock. Such a thread may not have finished its read: after its READ is
+// answered, it waits for the page's lock, which an invalidation may have taken first. It then still uses the
+// invalidated page (filemap_read_folio in Linux's mm/filemap.c).
 bool WaitsForPage(uint32_t thread) {
   const std::string place = ReadProc(thread, "wchan");
   return place.contains("folio_wait") || place.contains("wait_on_page");
@@ -52,7 +54,9 @@ bool AnsweredThreads::HasRun(uint32_t thread, Answer& answer) {
   const std::optional<uint64_t> now = RunTime(thread);
   const Duration since = std::chrono::steady_clock::now() - answer.at;
   answer.blocked = !now && answer.file && since < kPageLockHeld && WaitsForPage(thread);
-  if (!now) return !answer.blocked && !(answer.file && RunTime(thread));  // look again: the thread may just have woken
+  // A thread that is not runnable has processed its reply, unless it waits for a page lock. After a reply about a file,
+  // read its state again, as it may just have woken from that wait.
+  if (!now) return !answer.blocked && !(answer.file && RunTime(thread));
   if (!answer.run_time) answer.run_time = now;
   return *now >= *answer.run_time + (answer.file ? kPageRunNs : kRunNs) ||
          since > (*now == 0 ? kRunUncounted : kStarved);
@@ -76,9 +80,9 @@ void AnsweredThreads::SettleThoseThatRan(Which which) {
   for (const uint32_t thread : ran) Settle(thread);
 }
 
-// Periodically removes from `answers_` the threads that have run since their FUSE reply. The mount assumes that the
-// kernel caches a reply's names for one timeout from that removal. Without this sweep, the removal would come only with
-// the next lease recall, which might then have to wait a whole timeout.
+// Periodically removes from `answers_` the threads that have run since their FUSE reply. The mount counts the cache
+// timeout of a reply's names from this removal, so it should happen early. Otherwise it would happen only at the next
+// lease recall, which might then have to wait for the whole timeout.
 void AnsweredThreads::Sweep() {
   const SteadyTime before = std::chrono::steady_clock::now() - kSweepEvery;
   SettleThoseThatRan([before](const Answer& answer) { return answer.at <= before; });

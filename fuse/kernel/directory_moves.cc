@@ -27,14 +27,14 @@ DirectoryMoves::Step DirectoryMoves::Plan(uint64_t directory, uint64_t parent, c
     if (!known->moving) return Step::kNone;
     return known->name == name ? Step::kProbe : Step::kTry;
   }
-  // The kernel can't move a directory below what it believes to be that directory's own subdirectory (ELOOP).
+  // Refuse if, in the kernel's cache, the new parent lies below `directory`: that move would fail with ELOOP.
   return std::ranges::count(LineOf(parent), directory) > 0 ? Step::kRefused : Step::kDropOldName;
 }
 
-// Returns whether the kernel may get the locks for moving a directory to a new parent, which is needed only if
-// something in it is in use; otherwise the kernel forgets it with the old name. The kernel only try-locks
-// (__d_unalias() in Linux's fs/dcache.c) the old parent and the mutex for renames between directories, which `thread`
-// may hold itself.
+// Returns whether the kernel has a chance to get the locks for moving a directory's dentry to a new parent. It only
+// try-locks the old parent and the mutex for cross-directory renames (__d_unalias() in Linux's fs/dcache.c), so the
+// move fails during any such rename, including one by `thread`. No move is needed if nothing in the directory is in
+// use: the kernel then forgets the directory together with its old name.
 bool DirectoryMoves::MayGetLocks(uint32_t thread) const {
   return !renames_.any() && !calls_.may_be_renaming(thread) && walks_.StateOf(thread) != PathWalks::State::kRefused;
 }
@@ -53,17 +53,20 @@ bool DirectoryMoves::HasAttemptLeft(uint32_t thread) const {
 }
 
 // Returns the name to invalidate in order to test whether the kernel has moved the directory. An invalidation waits for
-// the parent's lock, and fails if the kernel lacks the name (fuse_reverse_inval_entry() in Linux's fs/fuse/dir.c). A
-// kernel that can't merely expire names would drop the real name, so there "/" is used, which only waits for the lock.
+// the parent's lock, and fails if the kernel lacks the name (fuse_reverse_inval_entry() in Linux's fs/fuse/dir.c).
+// Without FUSE_EXPIRE_ONLY, invalidating the real name would remove the dentry. So on such kernels this returns "/",
+// which matches no entry and only tests whether the parent's lock is free.
 std::string DirectoryMoves::ProbeName(uint64_t directory) const {
   return kernel_.expires_names ? NameOf(directory) : "/";
 }
 
-// Decides whether the kernel's last attempt to move the directory worked. Any other thread can hold the locks that a
-// move needs, and the kernel reports no failure: it repeats the path walk once, and then returns ESTALE. A walk locks
-// the parent to look up a name that the kernel lacks, but not to revalidate one that it has, so a notification
-// (`probe`) that got the parent's lock shows success. Calls like mkdir lock the parent in both cases; for them the
-// notification sent right after the move decides.
+// Decides whether the kernel's last attempt to move the directory's dentry worked. A move fails if another thread holds
+// one of its locks, and the kernel does not tell the mount: it repeats the path walk once, and then returns ESTALE.
+//
+// After a failed move, the kernel lacks the new name, and holds the parent's lock while it looks the name up. After a
+// successful move, it only revalidates the name, without that lock. So the move has worked if the invalidation `probe`
+// got the parent's lock. Calls like mkdir hold that lock in both cases; for them, the invalidation that was sent right
+// after the move (Dentry::probe) decides.
 DirectoryMoves::Step DirectoryMoves::AfterProbe(uint64_t directory, uint32_t thread, bool repeated,
                                                 const Notification& probe) const {
   const Dentry* dentry = Find(directory);

@@ -14,13 +14,13 @@
 
 namespace shoal::fuse {
 
-// The kernel caches a directory under one name only. If a lookup finds it under another, the old name is invalidated
-// first; if something below is in use, the kernel moves the directory to the new name. Where it can't (ESTALE), the
-// directory gets a new node id.
+// The kernel caches a directory under one name only. If a lookup finds the directory under a new name, the mount first
+// invalidates the old name. If something in the directory is still in use, the kernel then moves its dentry to the new
+// name. If the kernel can't (ESTALE), the mount gives the directory a new node id.
 //
 // This state machine decides those steps, and itself sends nothing and waits for nothing. For each lookup, its owner
 // calls Plan, performs the returned step, reports the outcome, and ends with Conclude. Directories are identified by
-// their FUSE node ids. Owner: KernelCaches; on the loop.
+// their FUSE node ids. Owned by KernelCaches, and used on the mount's event loop.
 class DirectoryMoves {
  public:
   enum class Step {
@@ -37,8 +37,10 @@ class DirectoryMoves {
     uint64_t parent = 0;
     std::string name;
     Record record;
-    bool moving = false;      // the kernel was asked to move it here, and may have failed
-    NotificationPtr probe{};  // the notification that checks that move; null if the kernel has rejected the answer
+    bool moving = false;  // the kernel was asked to move the dentry to this name, and may have failed
+    // The invalidation that tests whether the kernel has moved the dentry. Null if the kernel did not use the lookup
+    // answer that asked for the move.
+    NotificationPtr probe{};
   };
 
   // `kernel` must outlive this object.
@@ -58,22 +60,23 @@ class DirectoryMoves {
   // `repeated` says that the kernel is retrying this path walk: pass what IsRepeated returned before the probe was
   // sent.
   Step AfterProbe(uint64_t directory, uint32_t thread, bool repeated, const Notification& probe) const;
-  // Records the outcome of a lookup. `step` must be kNone, kTry or kRefused; returns the step that applies now. After
-  // kTry, the caller sends a notification that tests the move, and passes it to Follow.
+  // Records the outcome of a lookup that found `directory`. `step` must be kNone, kTry or kRefused. Returns `step`, or
+  // kNone if the kernel does not have the directory cached. After kTry, the caller sends an invalidation that tests
+  // whether the kernel has moved the directory, and passes it to Follow.
   Step Conclude(Step step, uint64_t directory, uint64_t parent, const std::string& name, uint32_t thread);
   void Follow(uint64_t directory, NotificationPtr probe) { dentries_.at(directory).probe = std::move(probe); }
   // Records the directory's parent and name for a readdir answer, which can't wait for the kernel to move a directory.
   // Returns false if the kernel has it cached under another parent or has removed it, so that it needs a lookup.
   bool PlacedNow(uint64_t directory, uint64_t parent, const std::string& name);
 
-  // Counts the renames between two directories that are in progress. During one, the kernel can't move a directory on
-  // lookup.
+  // Returns the counter of cross-directory renames in progress. During such a rename, a lookup can't make the kernel
+  // move a directory's dentry.
   UnderWay& renames() { return renames_; }
   // Records that the kernel has the directory under this name, as after its own mkdir or rename.
   void Placed(uint64_t directory, uint64_t parent, std::string_view name);
   void Renamed(uint64_t node, uint64_t parent, std::string_view name);
-  // Records that the kernel has removed the directory itself. The kernel then refuses that inode for as long as anybody
-  // holds it (S_DEAD), so a directory restored from the trash needs a new node id.
+  // Records that the directory was removed through this mount. The kernel then marks the inode as dead (S_DEAD) for as
+  // long as anybody holds it, so if the directory is restored from the trash, it needs a new node id.
   void Died(uint64_t node);
   bool IsDead(uint64_t node) const { return dead_.contains(node); }
   // Records that the kernel has not used a lookup answer with this node id. If the name had another inode before, the

@@ -21,16 +21,17 @@ Extent PlaceOf(const Change& change) { return change.outcome ? change.outcome->e
 
 bool MeetsPages(const KernelFile& file, const Change& change) { return file.pages.cached.Overlaps(PlaceOf(change)); }
 
-// Returns whether a direct write leaves stale pages in the kernel's cache. Linux 7.3 invalidates them by itself, but if
-// the write extends the file, readers can first see the zeros beyond the old end.
+// Returns whether `change` is a direct write that leaves stale pages in the kernel's cache. Linux 7.3 invalidates such
+// pages by itself, but too late if the write extends the file: readers can first see zeros beyond the old end.
 bool LeavesOldPages(const KernelFile& file, const Change& change, KernelTraits kernel) {
   return change.kind == Kind::kDirect && MeetsPages(file, change) && (kernel.keeps_overwritten || change.extends);
 }
 
-// Returns whether the write must wait, because it would make the kernel discard the attributes that the mount is
-// setting by looking the file up itself (a "probe"). Delaying a write that extends the file would not help: the kernel
-// accepts no attributes at all until that write ends. While new permissions are being set (`permitting`), direct writes
-// also wait between probes; cached writes don't, because they keep a page locked.
+// Returns whether the write must wait for a "probe", a lookup by which the mount sets the file's attributes in the
+// kernel. A concurrent write makes the kernel discard those attributes. Delaying a write that extends the file would
+// not help: the kernel accepts no attributes until that write ends.
+// While the mount is setting new permissions (`permitting`), all direct writes wait, even between probes. Cached writes
+// don't wait that long, because they keep a page locked.
 bool SpoilsProbe(const KernelFile& file, const Change& change) {
   if (change.kind == Kind::kDirect && file.in_flight.permitting > 0) return true;
   return IsWrite(change) && !change.extends && file.in_flight.probing;
@@ -61,8 +62,8 @@ Steps After(const KernelFile& file, const Change& change, KernelTraits kernel) {
   if (!change.outcome) return steps;
   const bool misplaced = change.IsMisplaced();
   steps.AddIf(change.kind == Kind::kTruncate && !file.in_flight.stores.empty(), Step::kAwaitStores);
-  // A thread that got a smaller file size may still zero the page beyond that size, and wipe out the new bytes. A
-  // fallocate needs no protection from that, because it adds only zeros.
+  // A thread that got a reply with a smaller file size zeroes the cached page beyond that size when it next runs, which
+  // could wipe out the bytes just written. So undo that, except after a fallocate, which adds only zeros.
   steps.AddIf((IsWrite(change) || change.kind == Kind::kCopy) && file.size && file.size->lowered, Step::kUndoZeroing);
   steps.AddIf(misplaced && change.kind == Kind::kCached, Step::kDropMisplaced);
   // If the file may be mapped, invalidate before replying. Otherwise the kernel would do it after the reply, and write
@@ -82,8 +83,8 @@ void RecordOutcome(KernelFile& file, const Change& change) {
   // The kernel splits a long write into several requests, so merge adjacent ranges from the same thread.
   const bool goes_on = last && change.thread != 0 && last->thread == change.thread && last->extent.end == written.begin;
   last = KernelFile::DirectWrite{change.thread, {goes_on ? last->extent.begin : written.begin, written.end}};
-  // While a direct write extends the file, the kernel may also adopt a size from other replies. So record the new size,
-  // and treat the kernel's size as uncertain until the mount has raised it to that.
+  // While a direct write extends the file, the kernel may take the file size from another reply instead. So record the
+  // new size; the size cached in the kernel counts as unknown until the mount has raised it to this value.
   if (change.outcome->last && file.size) file.size->written = written.end;
 }
 

@@ -34,11 +34,11 @@ struct Change {
   Extent extent() const { return {offset, offset + length}; }
 
   Kind kind = Kind::kCached;
-  uint64_t offset = 0, length = 0;      // the range in bytes, as in the kernel's request
-  bool append = false;                  // the mount picks the offset
-  bool extends = false;                 // the change appends, or ends beyond the file's true end
-  bool keeps_size = false;              // FALLOC_FL_KEEP_SIZE
-  uint32_t thread = 0;                  // id of the requesting thread; 0 if it is in another pid namespace
+  uint64_t offset = 0, length = 0;  // the range in bytes, as in the kernel's request
+  bool append = false;      // an append: the mount writes at the file's true end, which may differ from `offset`
+  bool extends = false;     // the change appends, or ends beyond the file's true end
+  bool keeps_size = false;  // FALLOC_FL_KEEP_SIZE
+  uint32_t thread = 0;      // id of the requesting thread; 0 if it is in another pid namespace
   std::optional<Outcome> outcome = {};  // none: the change is yet to be made, or has failed
 };
 
@@ -48,8 +48,8 @@ enum class Step {
   kAwaitProbe,
   // Wait for pending FUSE_NOTIFY_STOREs, which would otherwise raise the kernel's file size again after a truncation.
   kAwaitStores,
-  // Wait until the threads that got a reply with a smaller file size have run. Each zeroes the cached page beyond that
-  // size, so then invalidate those pages.
+  // A thread that got a reply with a smaller file size zeroes the cached page beyond that size when it next runs. Wait
+  // until all such threads have run, then invalidate those pages.
   kUndoZeroing,
   // Invalidate the pages that the kernel may have zeroed beyond its outdated file size, and tell it the true size.
   kDropZeroed,
@@ -60,10 +60,11 @@ enum class Step {
   // Wait until earlier writebacks of dirty pages have reached the engine (the client's core). If they came later, they
   // would overwrite this change with older bytes.
   kAwaitWriteBacks,
-  // For a writeback of dirty pages: skip the ranges that direct writes and the like have changed since the pages were
-  // filled (InFlight::bypasses), and stay in order after earlier writebacks.
+  // For a writeback of dirty pages: wait for earlier writebacks, and skip the ranges in InFlight::bypasses. Those were
+  // changed without the page cache, as by a direct write, so the pages may have older bytes there.
   kSpareBypasses,
-  // Raise the kernel's file size after an append that landed beyond it, so that the kernel knows the next offset.
+  // Raise the file size cached in the kernel after an append landed beyond it, so that the kernel knows the offset of
+  // the next append.
   kRaise,
 };
 // The order in which steps run.

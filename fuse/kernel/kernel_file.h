@@ -35,18 +35,17 @@ inline constexpr Extent kAllPages = {0, uint64_t{1} << 62};
 //
 // Owner: KernelFiles, until the kernel has forgotten the file and no handle is left. Handles and coroutines share
 // ownership, so the struct outlives a FORGET that arrives while they wait. Used on the mount's event loop.
-// ownership, so the struct outlives a FORGET that arrives while they wait. Used on the mount's event loop.
 struct KernelFile {
   // What is known of the file size that the kernel has cached.
   struct SizeBounds {
-    uint64_t most = 0;  // upper bound on the kernel's size, in bytes
-    // When (by Engine::LeaseClock) the kernel's size was last known to be at least the true size. That remains true
-    // while the mount has held the file's lease since then, unless `written` is set.
+    uint64_t most = 0;  // upper bound on the file size that the kernel has cached, in bytes
+    // When (by Engine::LeaseClock) the file size cached in the kernel was last known to be at least the true size. It
+    // stays large enough while the mount keeps the file's lease, unless a direct write extends the file (`written`).
     std::optional<uint64_t> sized = {};
     // The size to which a direct write has extended the file, until the kernel is known to have that size; else 0.
     uint64_t written = 0;
-    // A thread got a reply with a smaller size than the kernel may have had. Whenever that thread runs, it zeroes the
-    // cached page beyond that size, even if a write has put new bytes there meanwhile.
+    // True if a thread got a FUSE reply with a smaller file size than the kernel may have cached. When that thread next
+    // runs, it zeroes the cached page beyond that size, even if a write has put new bytes there meanwhile.
     bool lowered = false;
   };
   // The attributes that the kernel's permission check uses.
@@ -62,19 +61,20 @@ struct KernelFile {
   };
 
   struct PageState {
-    bool used = false;   // the file was opened for more than direct I/O, or mapped
+    bool used = false;   // the kernel may cache pages: the file was mapped, or opened without direct I/O
     Extent cached;       // the kernel has no page outside this range, and is reading none
-    uint64_t fills = 0;  // counts the requests that fill pages
+    uint64_t fills = 0;  // number of requests so far that put data into the page cache
     // Counts the page invalidations, as after a direct write or a punched hole, since the kernel last read a page.
     uint32_t drops_in_a_row = 0;
-    // All pages were invalidated after many direct writes in a row. That is done only once while the file stays open.
+    // True once a long series of direct writes has made the mount invalidate all pages of the file. That is done only
+    // once while the file stays open.
     bool swept = false;
-    // The kernel may have read pages while its file size was outdated, so they may hold valid bytes beyond that size.
-    // Since Linux 7.3, a write or a fallocate at a higher offset zeroes those bytes (truncate_pagecache_range in
-    // fuse_perform_write and fuse_file_fallocate, fs/fuse/file.c).
+    // True if the kernel may have read pages while its cached file size was too small. Those pages may hold valid bytes
+    // beyond that size, which a write or a fallocate at a higher offset zeroes since Linux 7.3
+    // (truncate_pagecache_range in fuse_perform_write and fuse_file_fallocate, fs/fuse/file.c).
     bool may_be_zeroed = false;
-    // When (by Engine::LeaseClock) the mount last gave the kernel the true file size, and invalidated the pages that it
-    // might have zeroed beyond an outdated one; 0 if never.
+    // When (by Engine::LeaseClock) the mount last corrected the kernel's cached file size, and invalidated the pages
+    // that the kernel might have zeroed beyond the outdated size; 0 if never.
     uint64_t safe_since = 0;
     bool copied = false;  // copy_file_range wrote the file, and nobody has opened or read it since
   };
@@ -89,9 +89,9 @@ struct KernelFile {
   // file can no longer be mapped for writing.
   struct Locked {
     bool mapped = false;    // a process that released a lock on the file was found to map it for writing
-    uint32_t searches = 0;  // number of unlocks that needed a search for such a mapping
+    uint32_t searches = 0;  // number of unlocks that searched /proc for a writable mapping of the file
     // Ids of the processes that have released a lock on the file while no other client had it open. Before another
-    // client gets the file, they are searched for writable mappings of it. 0 stands for any process.
+    // client may read the file, the mount checks whether they have it mapped. 0 stands for any process.
     std::vector<uint32_t> releasers;
     uint32_t last_thread = 0;  // the thread that was last recorded in `releasers`
   };
@@ -107,7 +107,7 @@ struct KernelFile {
     Extent extent;
     bool operator==(const DirectWrite&) const = default;
   };
-  // A FUSE_NOTIFY_STORE that raises the kernel's size.
+  // A FUSE_NOTIFY_STORE notification, sent to raise the file size that the kernel has cached.
   struct Store {
     NotificationPtr sent;
     uint64_t size = 0;
@@ -119,8 +119,8 @@ struct KernelFile {
     NotificationPtr sent;
   };
   struct InFlight {
-    // Total length of the direct writes that are waiting for the engine. The engine's file size may already include
-    // them.
+    // Total bytes of the direct writes that the client library (the engine) has not completed. The file size that the
+    // engine reports may already include them.
     uint64_t direct_bytes = 0;
     std::optional<DirectWrite> last_direct;
     std::vector<std::shared_ptr<Store>> stores;
@@ -131,11 +131,11 @@ struct KernelFile {
     NotificationPtr probe;
     uint32_t prober = 0;  // id of the thread that ran that lookup (`probe`)
     std::vector<Drop> drops;
-    // Byte ranges of changes that bypass the page cache, such as direct writes, each kept until its cached pages are
-    // invalidated. A page that was filled earlier still has the old bytes, so the mount skips these ranges when the
-    // kernel writes the page back.
+    // Byte ranges of changes that bypass the page cache, such as direct writes. Each range is listed until its cached
+    // pages are invalidated. Those pages may still have the old bytes, so the mount skips these ranges when the kernel
+    // writes the pages back.
     std::vector<Extent> bypasses;
-    std::vector<uint64_t> write_backs;  // serial numbers of the writebacks that wait for the engine, ascending
+    std::vector<uint64_t> write_backs;  // serial numbers of the unfinished writebacks of dirty pages, ascending
     uint64_t next_write_back = 0;
   };
 
@@ -151,9 +151,9 @@ struct KernelFile {
   bool MayBeMapped() const { return handles.read_write > 0; }
   // Whether a direct write may be making the file longer while the page at the old end is cached.
   bool MayBeExtending() const { return in_flight.direct_bytes > 0 && pages.used; }
-  // Returns whether it is safe to send the file's size in a reply to `thread`, because no direct write is unfinished.
-  // When a direct write extends the file, the kernel invalidates the page at the old end before it adopts the new size.
-  // If another reply brought that size first, a reader would get that page's zeros as data.
+  // Returns whether no direct write is unfinished, so that a reply to `thread` may safely carry the file's size. The
+  // cached page at the old end of the file has zeros where an extending direct write has put data, until the kernel
+  // invalidates that page. If a reply raised the size before then, a reader would get those zeros as data.
   bool IsSettled(uint32_t thread) const;
   // Returns whether the kernel is certain to have `permissions` cached already. If not, it might discard the next
   // reply's attributes and check access against outdated permissions.
@@ -175,7 +175,8 @@ struct KernelFile {
   uint64_t refused_write_backs = 0;  // number of failed writebacks; what programs had stored in those pages is lost
   // The directory in which the kernel last looked the file up; none if this worker has seen no lookup.
   InodeId directory;
-  bool shared = false;     // other mounts could change the file while it was open here, also under an earlier worker
+  // Other mounts could change the file while it was open on this mount. The flag survives a crash or an upgrade.
+  bool shared = false;
   bool inherited = false;  // an earlier worker process had the file open, and its lease has not been recalled since
   Following following = Following::kNo;
   InFlight in_flight;

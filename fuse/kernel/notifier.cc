@@ -142,7 +142,8 @@ NotificationPtr Notifier::Enqueue(std::function<bool()> send) {
 }
 
 void Notifier::SendOnThread(std::shared_ptr<Job> job) {
-  if (!*alive_) return;  // the destructor waits only for notifications that have begun
+  // Skip the job if the Notifier is being destroyed, so that the destructor waits only for jobs that have begun.
+  if (!*alive_) return;
   job->thread = static_cast<uint32_t>(syscall(SYS_gettid));
   job->known = job->send();
   job->thread = 0;

@@ -75,7 +75,7 @@ class Notifier {
 
  private:
   struct Job : Notification {
-    std::function<bool()> send;        // returns the value for `known`
+    std::function<bool()> send;        // sends the notification; its result becomes Notification::known
     std::atomic<uint32_t> thread = 0;  // id of the thread that is sending the job; otherwise 0
   };
   NotificationPtr Enqueue(std::function<bool()> send);

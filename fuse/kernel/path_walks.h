@@ -23,8 +23,8 @@ class PathWalks {
  public:
   enum class State {
     kNew,
-    kTried,    // the kernel was asked to move a directory
-    kRefused,  // the kernel could not move it, so the walk may have used up its one retry
+    kTried,    // the kernel was asked to move a directory's dentry during this walk
+    kRefused,  // the kernel could not move a dentry, so the walk may have used up its one retry
   };
 
   explicit PathWalks(SystemCalls calls) : calls_(calls) {}

@@ -13,7 +13,7 @@
 namespace shoal::fuse {
 namespace {
 
-// The lowest max_background to assume: that of a mount which Shoal 0.5.0 or earlier has started.
+// A lower bound on the connection's max_background: the value of mounts that Shoal 0.5.0 or earlier has started.
 constexpr uint64_t kLeastBackground = 128;
 constexpr Duration kFullQueuePause = 1ms;
 
@@ -50,9 +50,9 @@ Task<void> RequestQueue::PassMarker(uint64_t node) {
   while (came_ < marker && !stopped_) co_await changed_.Wait();
 }
 
-// The kernel holds background requests back only while max_background others are active. So send a marker through the
-// kernel's request queue, and count the background requests that were unanswered then, or that arrive ahead of it. If
-// they are fewer than max_background, none was held back; otherwise try again.
+// The kernel delays background requests only while max_background others are unanswered. So send a marker through the
+// kernel's request queue, and count the background requests that were unanswered at any time until the marker arrived.
+// If there are fewer than max_background, the kernel has delayed none; otherwise try again.
 Task<bool> RequestQueue::Drain(uint64_t node, std::string device, Duration timeout) {
   const SteadyTime until = std::chrono::steady_clock::now() + timeout;
   bool drained = stopped_;

@@ -25,10 +25,11 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr int kFileFuse = 0, kFileOwner = 1;  // descriptor numbers in the serving thread's private table
-constexpr int kLoopTries = 20;                // another process may take a free loop device first
+// The serving thread's descriptor numbers for /dev/fuse (kFileFuse) and for the socket to the SyncDevice (kFileOwner).
+constexpr int kFileFuse = 0, kFileOwner = 1;
+constexpr int kLoopTries = 20;  // attempts to attach a free loop device, which another process may take first
 
-// Distance between the two pages that get dirtied, so that no large folio has both.
+// Distance in bytes between the device's two pages that get dirtied, so that they never share a large folio.
 constexpr off_t kPagesApart = 8 << 20;
 
 uint32_t PageBytes() { return static_cast<uint32_t>(sysconf(_SC_PAGESIZE)); }
@@ -75,8 +76,8 @@ void ServeFileRequest(const fuse_in_header& in) {
     case FUSE_WRITE: {
       char byte = 0;
       const auto& write = *reinterpret_cast<const fuse_write_in*>(&in + 1);
-      // Report the write to the owner and wait for EndWrite. A large folio arrives as several writes; do so only for
-      // its first page.
+      // Report the write to the SyncDevice, and wait until EndWrite is called. A large folio arrives as several writes,
+      // so report only the write of its first page.
       const bool counts = write.offset % kPagesApart == 0 && syscall(SYS_write, kFileOwner, &byte, 1) == 1;
       while (counts && syscall(SYS_read, kFileOwner, &byte, 1) < 0 && errno == EINTR) {
       }
@@ -89,8 +90,9 @@ void ServeFileRequest(const fuse_in_header& in) {
   }
 }
 
-// Serves the loop device's file. A killed process waits for the device's last write when it closes the device. This
-// thread has a private descriptor table, so its /dev/fuse is closed regardless, which ends that write.
+// Serves the FUSE file that backs the loop device. The thread takes a private descriptor table to avoid a deadlock when
+// the process is killed: closing the loop device waits for its pending write, which then ends only when /dev/fuse is
+// closed. With its own table, this thread closes /dev/fuse independently as it dies.
 void ServeFile(int fuse, int owner, std::promise<int> started) {
   prctl(PR_SET_NAME, "sync-device");
   if (unshare(CLONE_FILES) != 0) return started.set_value(errno);

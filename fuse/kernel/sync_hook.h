@@ -38,10 +38,10 @@ class SyncHook {
   client::Engine& engine_;
   const std::string mountpoint_;
   std::unique_ptr<SyncDevice> device_;
-  bool armed_ = false;  // the device is dirty, or setting it up has failed recently
+  bool armed_ = false;  // Changed need not dirty the device: it is dirty already, or that failed recently
   std::unique_ptr<EventLoop::Timer> again_;
   bool failing_ = false;
-  bool syncing_ = false;  // a flag suffices, as the device has one write in flight at a time
+  bool syncing_ = false;  // a sync(2) is waiting for the mount; the device has one write in flight at a time
   TaskGroup tasks_;
 };
 

@@ -50,10 +50,10 @@ Descriptor OpenByHandle(const Descriptor& mount, uint64_t node, uint32_t generat
   return Descriptor(static_cast<int>(syscall(SYS_open_by_handle_at, any.get(), handle, O_PATH | O_CLOEXEC)));
 }
 
-// Opens the file system's root, or the hidden subdirectory that is mounted in its place (kTopName). Two cases use a
-// file handle instead of a path. A clone of another mount (`is_copy`) may show only a subtree, with no path to the
-// root. And a lookup of the hidden directory while it is mounted may make the kernel invalidate it, which detaches
-// everything mounted inside.
+// Opens the file system's root, or the hidden subdirectory that is mounted in its place (kTopName). It opens by file
+// handle instead of by path in two cases:
+// - `mount` is a clone (`is_copy`), which may show only a subtree, with no path to the root.
+// - The hidden directory is mounted already. A lookup might invalidate it, detaching everything mounted inside.
 Descriptor OpenRoot(const Descriptor& mount, Place place, bool is_copy) {
   if (place == Place::kBelowRoot && is_copy) return OpenByHandle(mount, 1, 0);
   if (place == Place::kBelowUsedTop) {

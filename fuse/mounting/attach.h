@@ -16,9 +16,9 @@
 namespace shoal::fuse {
 
 // The kernel creates its root inode before it learns that ACLs are supported, and so fetches the root's ACL again in
-// every path walk (fuse_init_inode() in Linux's fs/fuse/inode.c). With cache_root_acl, the kernel's root therefore has
-// one entry, the "top" directory, which is mounted in its place. These are the top's name and node id; file handles
-// contain that id.
+// every path walk (fuse_init_inode() in Linux's fs/fuse/inode.c). To avoid that, the option cache_root_acl makes
+// Shoal's root the only subdirectory ("top") of the FUSE root, and mounts that subdirectory. kTopName is its name, and
+// kTopNode its node id, which also appears in file handles.
 inline constexpr char kTopName[] = "shoal";
 inline constexpr uint64_t kTopNode = (0xffffull << 48) - 1;
 
@@ -50,7 +50,7 @@ bool NeedsCopy(int fuse, const MountOptions& options);
 Descriptor CopyMountOf(const std::string& device);
 // Returns the mount's device as "MAJOR:MINOR", as in the mount table. It sends no request to the file system.
 Result<std::string> DeviceOf(const Descriptor& mount);
-// Mounts `attachment` at options.mountpoint. Blocks on the process that serves the file system.
+// Mounts `attachment` at options.mountpoint. May block until the process that serves the file system answers.
 Status Attach(Attachment attachment, const MountOptions& options);
 
 }  // namespace shoal::fuse

@@ -36,9 +36,9 @@ bool IsPathDescriptor(int directory, const char* number) {
 
 }  // namespace
 
-// A process sees only the mounts below its root, so one mount table is read for each pair of mount namespace and root.
-// The calling process is taken first for its pair, because a kernel thread's root may also read as "/" and yet be
-// another directory.
+// Processes with the same mount namespace and root directory see the same mounts, so only the first one's mount table
+// is read. The calling process goes first, so that a kernel thread can't stand in for it: such a thread's root may also
+// read as "/" and yet be another directory.
 std::vector<FilePin> FindBoundFiles(const std::string& device, const std::vector<std::string>& processes,
                                     bool own_table) {
   std::set<std::pair<std::filesystem::path, std::filesystem::path>> views;
