@@ -13,7 +13,8 @@ namespace shoal::meta {
 // transfer that wait for nothing except their servers: not kRepair, kSetCopies, moves or conversions. Namespace thread.
 class Turn {
  public:
-  // The Transfer::tolerance (failures that a chunk survives) of a repair step that should wait behind all other
+  // A Transfer::tolerance (failures that a chunk survives) that puts a copy behind the repairs of chunks that lack
+  // copies.
   // repairs.
   static constexpr int kLast = INT_MAX;
 
