@@ -37,7 +37,7 @@ std::string TransferScheduler::Explain(ChunkId chunk) const {
   // Go through the kinds backwards, so that a repair's current step is reported rather than the repair itself.
   for (size_t i = kTransferKinds; i-- > 0;) {
     const auto kind = static_cast<TransferKind>(i);
-    if (kind == TransferKind::kCompare) continue;  // it copies nothing
+    if (kind == TransferKind::kCompare) continue;  // a comparison copies nothing, so it is not reported
     if (IsRunning(kind, chunk)) return fmt::format("its {} is running", RuleOf(kind).name);
     std::optional<TransferWait> wait;
     const auto waiter = Of(kind).waiting.lower_bound({chunk, 0});

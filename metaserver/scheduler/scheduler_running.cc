@@ -10,12 +10,13 @@ namespace {
 constexpr Duration kSlowTransfer = 15s;
 constexpr double kLeastWindow = 4;
 
-constexpr Duration kObserved = 2s;  // the period that a server's report of client load covers
+constexpr Duration kObserved = 2s;  // the time span that a server's report of its client load describes
 constexpr Duration kLongestWait = 30s;
-const size_t kPassedOnAtOnce = TestCap<size_t>(64);  // most waiters moved to other servers' queues per pass
-constexpr uint64_t kMetaserverCost = 200;            // microseconds of the namespace thread for one transfer
-// A few client calls that wait for a disk read make the metaserver look busy, though its thread is idle. So transfers
-// may still use the fraction kBesideFewCalls of its time, less kCallCost seconds for each client call.
+// The most waiting transfers that WakeWaiters moves from one queue to other servers' queues in one call.
+const size_t kPassedOnAtOnce = TestCap<size_t>(64);
+constexpr uint64_t kMetaserverCost = 200;  // the namespace thread's estimated time per transfer, in microseconds
+// A few client calls that wait for disk reads can make the metaserver look busy while its thread is idle. So transfers
+// may still use the fraction kBesideFewCalls of the thread's time, minus kCallCost seconds for each client call.
 constexpr double kBesideFewCalls = 0.6, kCallCost = 200e-6;
 
 }  // namespace
@@ -228,7 +229,8 @@ void TransferScheduler::SetDisks(ServerId server, size_t disks) {
 
 void TransferScheduler::ObserveClients(ServerId id, const ClientWork& work) {
   Server& server = servers_[id];
-  if (work.at != Duration{} && std::exchange(server.observed, work.at) == work.at) return;  // nothing new
+  // Ignore a report that was seen before.
+  if (work.at != Duration{} && std::exchange(server.observed, work.at) == work.at) return;
   const auto has_run = [&](TransferKind kind) {
     const SteadyTime ran = server.lanes.at(static_cast<size_t>(kind)).ran;
     return ran != SteadyTime{} && now_ - ran <= kObserved;

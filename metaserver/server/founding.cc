@@ -76,7 +76,8 @@ Result<std::string> SetAside(Files& files, const std::string& data) {
   std::erase_if(names, std::not_fn(IsOfMetaserver));
   if (names.empty()) return std::string();
   TRY_ASSIGN(const auto lock, LockStateDirectory(data, files));
-  std::unique_ptr<DiskFile> member_lock;  // a standby that is copying the metadata holds only this lock
+  // Also lock the `standby` subdirectory, because a standby that is still copying the metadata holds only that lock.
+  std::unique_ptr<DiskFile> member_lock;
   if (std::ranges::count(names, "standby") > 0) {
     TRY_ASSIGN(member_lock, LockStateDirectory(data + "/standby", files));
   }

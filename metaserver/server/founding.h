@@ -11,15 +11,16 @@ namespace shoal::meta {
 // The contents of the .founding file in a metaserver's data directory.
 struct Founding {
   enum class State {
-    kSettled,      // there is no such file
+    kSettled,      // the .founding file does not exist
     kInit,         // the next start is to make a new file system
     kAdopt,        // the next start is to serve the file system found here, whatever was served before
     kUnconfirmed,  // the file system was made without an operator's request, and is still empty
     kContested,    // as kUnconfirmed, and a member of another cluster has connected using the same key
   };
   State state = State::kSettled;
-  std::string cluster;  // id, for kUnconfirmed and kContested; empty while it is being created
-  std::string why;      // for kContested: who has connected
+  // For kUnconfirmed and kContested: the cluster's UUID. Empty while the file system is being created.
+  std::string cluster;
+  std::string why;  // for kContested: describes the peer of the other cluster
 };
 
 Founding LoadFounding(Files& files, const std::string& data);

@@ -54,8 +54,9 @@ Status Guard::Prepare() {
   mark_ = LoadMark(options_);
   founding_ = LoadFounding(files_, data);
   told_ = !options_.join.empty();
-  // Ignore an operator's `init` or `adopt` request if the metaserver has started since, as the time of its mark file
-  // shows. Such a request was left behind on the bare mount point, or came back with a copy of the directory.
+  // Ignore an operator's `init` or `adopt` request if it is older than the mark file, which is rewritten at each start.
+  // Such a request is stale: it was left on the mount point under the data disk, or came back with a copy of the
+  // directory.
   const bool asked = founding_.state == Founding::State::kInit || founding_.state == Founding::State::kAdopt;
   if (asked && mark_ && FoundingIsOlderThan(data, MarkPath(options_))) founding_ = {};
   if (standby::IsMember(files_, data)) {
@@ -101,9 +102,9 @@ Status Guard::PrepareWithState() {
   for (const Neighbour& other : findings.neighbours) {
     if (Supersedes(other, cluster, incarnation)) return Fail(OldCopy("the primary is at " + other.address.ToString()));
   }
-  // Ignore metaservers that are known only from the `meta` option: if one has another cluster, that may be the one that
-  // was created by accident. But keep them if this new file system is itself suspected of being an accident
-  // (`contested`).
+  // Ignore metaservers that are listed only in the `meta` option: if one serves a different cluster, its file system
+  // rather than this one may be the accidental one. But don't ignore them if this file system is itself suspected of
+  // having been created by accident (`contested`).
   if (!contested)
     std::erase_if(findings.neighbours,
                   [&others](const Neighbour& one) { return std::ranges::count(others, one.address) == 0; });
@@ -118,9 +119,9 @@ Status Guard::PrepareWithState() {
   }
   if (contested) return Fail(Contested(founding_.why));
   TRY(ExpectAlone(cluster, findings));
-  // The mark file, kept outside the data directory, may list standbys although this metadata has none. The metadata is
-  // then an old copy, unless it is newer than that file: the metaserver may have gone on alone under a Shoal version
-  // that does not update the file.
+  // If the mark file (kept outside the data directory) lists standbys but this metadata has none, the metadata is an
+  // old copy. The exception is metadata that is newer than the mark file: the metaserver may have continued without
+  // standbys under a Shoal version that does not update that file.
   if (Members().empty() || incarnation > mark_->incarnation || (mark_->txn != 0 && txn > mark_->txn)) return {};
   return Fail(OldCopy("its mark says so"));
 }
@@ -131,7 +132,8 @@ bool Guard::Supersedes(const Neighbour& other, const std::string& cluster, uint3
 
 Status Guard::ExpectAlone(const std::string& cluster, const Findings& findings) const {
   for (const Neighbour& other : findings.neighbours) {
-    // A metaserver of this cluster that does not serve is no conflict: it may have missed `standby disable`.
+    // A metaserver of this cluster that is not serving is no conflict. It may be a former standby that was down during
+    // `standby disable`.
     if (!Answers(other) || (other.cluster == cluster && !other.serves)) continue;
     return Fail(ErrorCode::kWrongCluster,
                 fmt::format("{0} has a file system of its own, cluster {1}, but the metaserver at {2} is one of "

@@ -101,8 +101,8 @@ class Guard {
   // These fields are used on the event loop only.
   bool unconfirmed_ = false;
   std::string contested_by_;
-  // The hosts and connections of other metaservers of this cluster that have connected although this one has no
-  // standbys.
+  // Other metaservers of this cluster that have connected to this one, although it is set up without standbys. They are
+  // asked whether there is another primary.
   std::set<std::string> member_hosts_;  // the hosts seen since the last call of HostsToAsk
   std::vector<std::weak_ptr<Connection>> member_connections_;
   SteadyTime note_stranger_at_{}, ask_member_at_{};

@@ -45,8 +45,8 @@ Status Guard::Opened() {
   Founding next;
   if (!cluster.empty()) {
     TRY(ExpectMarked(cluster));
-    // A file system that was created without an operator's request stays marked as unconfirmed, unless the cluster's
-    // UUID has changed. That means that a backup was restored in its place.
+    // A file system that was created without an operator's request stays marked as unconfirmed. But if the cluster's
+    // UUID has changed, a backup was restored in its place, so clear that state.
     if (founding_.state == Founding::State::kUnconfirmed && (founding_.cluster.empty() || founding_.cluster == cluster))
       next = {.state = Founding::State::kUnconfirmed, .cluster = cluster};
   }
@@ -57,8 +57,8 @@ Status Guard::Opened() {
       mark_->incarnation > rpc_.incarnation)
     return Fail(OldIncarnation("the mark in " + options_.mark_dir, mark_->incarnation));
   TRY(ExpectNewestIncarnation());
-  // Change the cached copy of the mark file so that Refresh rewrites it. The file's modification time must show the
-  // latest start.
+  // Make the cached mark differ from the file, so that Refresh rewrites the file. Its modification time must show when
+  // the metaserver last started.
   if (mark_) mark_->keys.clear();
   // Record the served cluster in the mark file (Refresh) before erasing the operator's `init` or `adopt` request
   // (SaveFounding). After a crash in between, the next start would otherwise refuse the new cluster.

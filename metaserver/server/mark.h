@@ -12,10 +12,10 @@ namespace shoal::meta {
 
 // The contents of the mark file, which records outside the data directory which cluster a metaserver serves.
 struct Mark {
-  std::string cluster;  // empty: the file is damaged
+  std::string cluster;  // the cluster's UUID; empty if the mark file is damaged
   uint32_t incarnation = 0;
   bool confirmed = false;            // false: the file system may have been created by accident
-  std::vector<std::string> members;  // addresses; none without standbys
+  std::vector<std::string> members;  // the addresses of all metaservers; empty without standbys
   std::vector<uint64_t> keys;        // ids of the cluster keys, from KeyIds
   uint64_t txn = 0;                  // a transaction that the metadata had reached when this was saved; 0: unknown
   bool operator==(const Mark&) const = default;

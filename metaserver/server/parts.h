@@ -60,12 +60,12 @@ struct Parts : Foundation {
   Parts(const Foundation& foundation, const MakeChunks& make_chunks);
 
   FileSystem file_system;
-  TaskGroup tasks;  // the driver waits for them
+  TaskGroup tasks;  // background coroutines; the Driver waits for them to end
   BusyTable busy;
   SessionTable session_table;
   Applier applier;
 
-  ComponentList list;  // owns the following
+  ComponentList list;  // owns the components referenced below
   IdAllocator& ids;
   Driver& driver;
   const CoreContext context;
@@ -83,7 +83,7 @@ struct Parts : Foundation {
   Backups& backups;
   BackupOps& backup_ops;
   CheckOps& check_ops;
-  MetadataScrubber& scrubber;  // with standbys, the standby::Node's scrubber
+  MetadataScrubber& scrubber;  // with standbys, this refers to the scrubber of the standby::Node
   ChunkHooks& chunks;
   Reaper& reaper;
   Namespace& names;

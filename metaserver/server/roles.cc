@@ -324,13 +324,13 @@ Status Roles::Force() {
   return Resume(std::move(changed));
 }
 
-// Starts serving again after a change, with or without standbys, depending on whether the data directory now has a
-// member file. Returns `changed`, unless the start fails.
+// Starts serving again after the standbys were enabled, disabled or forced. Runs with standbys if the data directory
+// now has a member file. Returns `changed`, the result of that change, unless the start fails.
 Status Roles::Resume(Status changed) {
   const bool member = standby::IsMember(*options_.files.files, options_.data_dir);
   loop_.Sync([this, member] {
     rpc_.standbys = member;
-    CloseFront();  // disconnect the peers that were told the old value of `standbys`
+    CloseFront();  // disconnect all peers, so that they learn the new value of `standbys` on reconnecting
   });
   const Status started = member ? StartNode() : StartCore(nullptr);
   if (!started) fatal_(started.error());

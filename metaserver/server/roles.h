@@ -53,15 +53,15 @@ class Roles {
   std::vector<std::string> MemberAddresses() const;
 
  private:
-  // A Core with its handlers.
+  // A Core (the part that serves requests) and the dispatcher that holds its request handlers.
   struct Running {
     explicit Running(Roles& roles) : core(roles.loop_, roles.options_, roles.metrics_, roles.rpc_, dispatcher) {}
     Dispatcher dispatcher;
     Core core;
   };
 
-  // The methods below run on thread_. StartCore waits for the standbys that have every acknowledged change. If they are
-  // gone and etcd has no majority, it blocks until replication (the Node) is halted.
+  // The methods below run on thread_. StartCore waits for the in-sync standbys. If they are down and etcd has no
+  // majority to remove them, it blocks until replication (the Node) is halted.
   Status StartCore(Primacy* primacy);
   void StopCore();
   void StartMirror();
@@ -72,7 +72,7 @@ class Roles {
   Status Force();
   Status Resume(Status changed);
 
-  // On the loop.
+  // The methods below run on the event loop.
   void CloseFront();
   std::optional<Address> Followed() const;
   void Serve(Request request);
@@ -91,16 +91,20 @@ class Roles {
 
   // Used only on thread_.
   std::unique_ptr<Running> running_;
-  std::unique_ptr<Mirror> mirror_;  // exists only with a Node and no Core, as a Core writes the same event files
+  // Copies the primary's event log while this metaserver is a standby. Never runs beside a Core, which writes the same
+  // files.
+  std::unique_ptr<Mirror> mirror_;
   uint64_t nodes_stopped_ = 0;
   bool forced_ = false;           // `standby force` was run, and no event records that yet
   std::optional<Event> unnoted_;  // an event for the next Core to log
 
-  // Changed on the loop.
+  // The fields below are changed only on the event loop.
   std::unique_ptr<standby::Node> node_;
   Parts* serving_ = nullptr;
-  const Primacy* leading_ = nullptr;      // the primacy whose Core may take requests once it has started
-  const Connection* operator_ = nullptr;  // the connection awaiting the answer to a change of standbys
+  // The current term as primary, if any. A Core that finishes starting gets requests only if it was started for this
+  // term.
+  const Primacy* leading_ = nullptr;
+  const Connection* operator_ = nullptr;  // the operator's connection that waits for a change of standbys to finish
   bool stopping_ = false;
   TaskGroup changes_;
   WorkQueue thread_{"roles"};

@@ -77,7 +77,8 @@ Status Admission::CheckKey(const pb::ClientRights* rights, const Applicant& appl
     TRY(CheckLoan(sessions_, *applicant.connection));
   }
   Call& call = *applicant.call;
-  if (applicant.method == pb::OPEN_SESSION) {  // the handler makes sure that the key gets no other key's session
+  // The handler of OPEN_SESSION itself checks that the session does not belong to another key.
+  if (applicant.method == pb::OPEN_SESSION) {
     const auto& request = static_cast<const pb::OpenSessionRequest&>(call.request());
     // An old client, recognized by sending no user name, would still grant root access from its cache. So refuse it if
     // the key maps root to another user.

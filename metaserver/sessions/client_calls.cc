@@ -58,8 +58,9 @@ ClientCalls::Outcome ClientCalls::Begin(Session& session, pb::Method method, con
   auto outcome = std::make_shared<Ending>(background_.loop());
   if (session.takes_leases && session.answers_early &&
       !areas_.AllowsEarlyAnswers(session.knows_areas, session.knows_owners)) {
-    // Quotas or snapshots now forbid this older client to report success before the metaserver has answered. Only the
-    // response to OPEN_SESSION can tell it so. Close its connection to make it send that request again.
+    // This older client reports success to programs before the metaserver has answered, which quotas or snapshots now
+    // forbid. Only a response to OPEN_SESSION can tell it to stop, so close its connection to make it reopen the
+    // session.
     if (connected) connection->Close({ErrorCode::kUnavailable, "quotas or snapshots need new terms for the session"});
     return nullptr;
   }

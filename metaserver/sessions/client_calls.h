@@ -19,7 +19,7 @@ class ClientCalls {
   struct Ending {
     explicit Ending(EventLoop& loop) : changed(loop) {}
     bool succeeded() const { return status && *status; }
-    std::optional<Status> status;  // empty until it has ended
+    std::optional<Status> status;  // empty until the attempt has ended
     WaitList changed;
   };
   using Outcome = std::shared_ptr<Ending>;
@@ -43,7 +43,7 @@ class ClientCalls {
   void Notify(const Session& session, pb::Method method, const Message& request);
 
  private:
-  // Starts one attempt. Returns null if the client can't be asked now.
+  // Starts one attempt to send `request` to the client. Returns null if the client can't be asked now.
   Outcome Begin(Session& session, pb::Method method, const Message& request);
   Task<void> AwaitEnding(Outcome outcome, SteadyTime deadline);
   Task<void> Await(PendingReply pending, Outcome outcome);

@@ -33,7 +33,8 @@ constexpr size_t kMaxName = 64, kMaxGroups = 64;
 constexpr Duration kLookForEnded = 1s;
 constexpr Duration kForgetServer = 600s;
 constexpr int64_t kSeconds = 1'000'000'000;
-constexpr int64_t kSeenStep = 3600 * kSeconds;  // least advance of a key's time of last use that is written to disk
+// A key's time of last use is written to disk only when it has advanced by more than this.
+constexpr int64_t kSeenStep = 3600 * kSeconds;
 // How long a revoked key's record is kept, so that its users are told why they are refused.
 constexpr int64_t kKeepRevoked = 24 * 3600 * kSeconds;
 constexpr int64_t kKeepExpired = 30 * 24 * 3600 * kSeconds;

@@ -95,10 +95,11 @@ class ClientKeys final : public Component, CoreContext {
   std::map<uint32_t, Server> servers_;
   std::function<Status(View&, InodeId)> make_root_;
   bool finding_parents_ = false;
-  std::shared_ptr<const ClusterKey> key_;                // the cluster key from which secrets_ were derived
-  std::vector<ClusterKey::Secret> secrets_;              // for signing capabilities
-  uint32_t places_epoch_ = 0;                            // the time period for which places_ is valid
-  std::unordered_map<std::string, std::string> places_;  // cached Replica.proof, by server address
+  std::shared_ptr<const ClusterKey> key_;    // the cluster key from which secrets_ were derived
+  std::vector<ClusterKey::Secret> secrets_;  // for signing capabilities
+  uint32_t places_epoch_ = 0;                // the signing period for which the entries of places_ are valid
+  // Caches the signature of each chunkserver address (Replica.proof), by address.
+  std::unordered_map<std::string, std::string> places_;
   std::unique_ptr<EventLoop::Timer> timer_;
 };
 

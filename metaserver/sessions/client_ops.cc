@@ -18,7 +18,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kListedBytes = 1 << 20;  // limit on the clients or paths in one answer
+constexpr size_t kListedBytes = 1 << 20;  // a page of clients or paths ends once it exceeds this size
 constexpr Duration kLookForEnd = 50ms;    // how often to check whether an evicted session has ended
 const int kListedClients = TestCap<int>(2000);
 const int kListedLocks = TestCap<int>(10'000);

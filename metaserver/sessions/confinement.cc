@@ -18,9 +18,9 @@ Status ConfineLock(View& view, pb::SetLockRequest& request) {
   return {};
 }
 
-// Clears the request's parent directory and inode if they are outside the key's root. The request compares two points
-// in time, `from` and `to`. The directory may be inside at either, since directories can't cross the root's boundary.
-// The inode must be inside at `to`, since a file may have been moved out.
+// Clears the parent directory and the inode in a BLAME request if they are outside the key's root. The request compares
+// two points in time, `from` and `to`. For the directory it is enough to be inside at either time, since directories
+// can't be moved into or out of a key's root. The inode must be inside at `to`, since a file can be moved out.
 Status ConfineBlame(View& view, pb::BlameRequest& request) {
   const pb::Caller& caller = request.caller();
   TRY(ReadInRoot(view, caller, request.from()));
@@ -33,8 +33,8 @@ Status ConfineBlame(View& view, pb::BlameRequest& request) {
   return {};
 }
 
-// Checks that all named inodes are within the key's root. Unused inode numbers are refused too: a client with another
-// root may get that number while the request waits or its lock is held.
+// Checks that all inodes that the request names are within the key's root. Also refuses inode numbers that are not in
+// use: a client with another root could create that inode while this request waits or holds a lock on it.
 Status CheckNamed(View& view, const pb::Caller& caller, const NamedInodes& named) {
   TRY(ReadInRoot(view, caller, caller.snapshot()));
   for (const InodeId id : named.All()) {
@@ -54,7 +54,8 @@ Status CheckRequest(View& view, pb::Method method, Call& call) {
   switch (method) {
     case pb::CREATE:
     case pb::SYMLINK:
-    case pb::MKDIR:  // View::NewInodeId checks the new number, so check it here only if the inode exists
+    // Check the new inode's number here only if that inode already exists. Otherwise View::NewInodeId checks it.
+    case pb::MKDIR:
       if (caller.mounted_root() && named.inode)
         return Fail(ErrorCode::kAccessDenied, "a lent key can't choose inode numbers");
       if (caller.late()) {
@@ -67,8 +68,9 @@ Status CheckRequest(View& view, pb::Method method, Call& call) {
     case pb::RMDIR:
     case pb::RENAME:
       named.inode = 0;
-      break;  // it is only compared with the name's inode
-    // Not checked here: its inodes are checked as they are read, since others may have removed them.
+      break;  // the inode needs no check, as it is only compared with the inode that the name refers to
+    // Check only the directory. The other inodes are checked as they are read, since other clients may have removed
+    // them.
     case pb::REMOVE_TREE: named = {.directory = named.directory}; break;
     case pb::SET_LOCK: return ConfineLock(view, static_cast<pb::SetLockRequest&>(call.request()));
     case pb::BLAME: return ConfineBlame(view, static_cast<pb::BlameRequest&>(call.request()));

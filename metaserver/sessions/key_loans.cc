@@ -8,8 +8,11 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kLoanLasts = std::chrono::hours(24);  // bounds how long a user keeps a revoked group membership
-constexpr int kMostLentGroups = 150;                     // more may not fit into a handshake
+// How long a lent key is valid. It lists the user's groups, so this bounds how long a removed group membership still
+// works.
+constexpr Duration kLoanLasts = std::chrono::hours(24);
+// A user in more groups is lent no key, as the key might not fit into the handshake.
+constexpr int kMostLentGroups = 150;
 
 }  // namespace
 

@@ -79,9 +79,10 @@ const Session* RootSquashing(const Sessions& sessions, const pb::Caller& caller)
   return session && session->rights && session->rights->root_squash() ? session : nullptr;
 }
 
-// Returns whether root, squashed to nobody, makes this request by path on its own behalf. That needs a full path check,
-// even if the session has the file open: a mount's kernel lets root through every directory, and the open may be
-// another user's. Returns false for what a mount does as root on behalf of users, such as writeback.
+// Returns whether the request comes from root (squashed to nobody) acting for itself on a path. Such a request needs a
+// full path check even if the session has the file open: the client's kernel lets root through every directory, and the
+// file may have been opened by another user. Returns false for what a mount does as root on behalf of users, such as
+// writeback.
 bool IsRootsOwnAccess(pb::Method method, Call& call) {
   if (call.caller()->uid() != kNobody) return false;
   if (method == pb::SET_ATTR) {

@@ -23,8 +23,8 @@ Task<Status> Leases::AskRunners(SessionId writer, InodeId id) {
   for (const SessionId runner : sessions_.OtherRunners(writer, id)) {
     const LeaseMode held = table_.Held(runner, id);
     const bool suspends = held == LeaseMode::kShared && !table_.KeepsBelow(runner, id);
-    // Recall skips clients whose lease is missing or suspended. So give this client an active shared lease, to have it
-    // asked.
+    // Recall does not contact a client whose lease is missing or suspended. So give this client an active shared lease
+    // first, to make Recall ask it whether it still runs the file.
     if (suspends || held == LeaseMode::kNone) table_.Set(runner, id, LeaseMode::kShared);
     wanted.push_back({.session = runner, .inode = id, .small = suspends ? InodeChange::kAttributes : 0});
   }

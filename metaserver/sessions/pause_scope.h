@@ -21,8 +21,9 @@ class PauseScope {
  public:
   // What one session may be changing inside and outside the directories of the snapshot.
   struct Involvement {
-    std::map<InodeId, InodeId> inside;  // by directory: an inode in it that may be changing; 0 if unknown
-    std::set<InodeId> outside;          // its open files that are in none of the directories
+    // Maps each affected snapshot directory to an inode in it that the session may be changing (0 if unknown).
+    std::map<InodeId, InodeId> inside;
+    std::set<InodeId> outside;  // the session's open files that are outside all snapshot directories
   };
 
   PauseScope(Background& background, Driver& driver, Sessions& sessions, Leases& leases, ChunkHooks& chunks,
@@ -45,9 +46,9 @@ class PauseScope {
   // ---- to be called within a metadata operation ----
   // Returns those of the snapshot's directories that contain the inode.
   Result<std::set<InodeId>> Containing(View& view, InodeId id) const;
-  // Both check that an earlier result of Examine still holds: that the session changes nothing in the snapshot's
-  // directories, or that `files` are outside them. They add to `granted` the keys of the extents outside those
-  // directories that the session may go on writing.
+  // These recheck an earlier result of Examine. IsStillUninvolved returns whether the session still can change nothing
+  // in the snapshot's directories; AreStillOutside, whether `files` are still outside them. Both add to `granted` the
+  // keys of the extents elsewhere that the session may go on writing.
   Result<bool> IsStillUninvolved(View& view, const Session& session, std::vector<Key>* granted) const;
   Result<bool> AreStillOutside(View& view, const Session& session, const std::set<InodeId>& files,
                                std::vector<Key>* granted) const;

@@ -142,7 +142,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
     co_return Fail(newest.error());
   }
   if (const Status& health = commit_.health(); !health && health.error().code == ErrorCode::kOldIncarnation)
-    co_return Fail(health.error());  // this outdated metadata would show old names and sizes
+    co_return Fail(health.error());  // refuse the session, as this outdated metadata would show old names and sizes
   const uint32_t client_key = rights ? rights->serial() : 0;
   Session* session =
       request.session() ? sessions_.Find(SessionId(request.session())) : sessions_.FindClient(request.client_uuid());
@@ -188,7 +188,8 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   session->knows_parts = request.knows_parts();
   session->knows_text_busy = request.knows_text_busy();
   session->knows_owners = request.knows_owners();
-  if (session->knows_owners) session->must_not_buffer = false;  // the client was upgraded
+  // The client now supports owner quotas, so it may buffer writes again.
+  if (session->knows_owners) session->must_not_buffer = false;
   session->answers_early = file_system_.areas.AllowsEarlyAnswers(session->knows_areas, session->knows_owners);
   if (rights) {
     session->rights = std::make_shared<const pb::ClientRights>(*rights);

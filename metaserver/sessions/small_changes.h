@@ -14,8 +14,8 @@ struct InodeChange {
   static constexpr uint64_t kAttributes = 1;  // the value of `small` when only a file's attributes change
 
   InodeId inode;
-  // Nonzero if only a file's attributes change, or only a directory's attributes and its entry `name`. The value
-  // identifies what other clients must drop from their caches, so that they are not asked twice for the same thing.
+  // Nonzero if the change is small: only a file's attributes, or only a directory's attributes and its entry `name`.
+  // Equal values mean that other clients must drop the same data from their caches, so they need to be asked only once.
   uint64_t small = 0;
   std::string name{};
 };

@@ -50,7 +50,8 @@ void PassToSuccessor(Sessions& sessions, LockOps& locks, Session& session, const
   locks.table().DropWaits(session.id);
   locks.EndKeeping(session.id);
   UnlockUntold(locks.table(), session.id, request);
-  // Makes a pending snapshot repeat its request to pause writes, which the new process has not received.
+  // Raising the count of write grants makes a pending snapshot ask this session to pause again. The new process has not
+  // received the earlier request.
   ++session.grants;
   for (uint32_t slot = 0; slot < session.slots.size(); ++slot) {
     if (session.slots[slot].running) response.add_busy_slots(slot);

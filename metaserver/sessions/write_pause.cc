@@ -8,17 +8,25 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kDrainLimit = 5s;  // the longest that a silent client stops the others from buffering
+// The time limit of the DRAIN step, in which clients flush and stop buffering. It bounds how long an unresponsive
+// client keeps the others from buffering.
+constexpr Duration kDrainLimit = 5s;
 constexpr Duration kHoldLimit = 1s;
-// The time limit of a write pause grows by kHoldLimit after every so many failed attempts, in case writes are slow.
+// After this many failed attempts to pause writers, the pause's time limit grows by another kHoldLimit, in case writes
+// are slow.
 constexpr int kAttemptsAlike = 3;
 constexpr Duration kPromptAnswer = 150ms;
 // The least time between calls of the callback that decides whether to give up the snapshot. Each call scans all
 // participating clients, and every client's task would trigger one.
 constexpr Duration kBetweenJudgements = 10ms;
-const size_t kMaxKeptGrants = TestCap<size_t>(4096);  // each adds a record to the snapshot's batch
-const size_t kFewToExamine = TestCap<size_t>(64);     // leases and open files of one client
-// Limit on the open files checked over all clients, because the snapshot's operation checks each of them again.
+// The most write grants that unpaused writers may keep during a snapshot, as each adds a record to its batch. Beyond
+// that, all clients are paused.
+const size_t kMaxKeptGrants = TestCap<size_t>(4096);
+// A client with at most this many open files and buffering leases is examined first, to see whether it must pause at
+// all.
+const size_t kFewToExamine = TestCap<size_t>(64);
+// The most open files, over all clients, that are examined to avoid pausing their clients. Limited because the
+// snapshot's operation checks each file again.
 const size_t kMaxExaminedOpens = TestCap<size_t>(1024);
 // After this many attempts spoiled by an unpaused client that began to write, all clients are asked to pause: among
 // many clients, some client is always just beginning to write.
@@ -79,7 +87,7 @@ bool WritePause::IsGivenUp(Job* job) const {
 }
 
 Task<Result<TxnId>> WritePause::RunHeld(Job* job, Duration limit) {
-  // Ends 10% before the clients resume by themselves; their timers also start later.
+  // Give up when 90% of `limit` has passed, to be sure to finish before the clients resume writing by themselves.
   const SteadyTime until = Now() + limit * 9 / 10;
   bool held = false;
   auto run = [&](View& view) -> Status {
@@ -106,7 +114,8 @@ Task<Status> WritePause::AskAll(Job* job, pb::PauseWritesRequest::Step step, Dur
   pb::PauseWritesRequest request;
   request.set_step(step);
   request.set_limit_ms(static_cast<uint32_t>(limit / 1ms));
-  std::vector<std::pair<SessionId, bool>> ids;  // and whether it may be examined first
+  // The sessions to ask, each with a flag: whether to examine first if it needs to pause at all.
+  std::vector<std::pair<SessionId, bool>> ids;
   for (const auto& [id, session] : sessions_.all()) {
     if (!TakesPart(*job, *session)) continue;
     const auto [entry, is_new] = job->participants.try_emplace(id);
@@ -165,8 +174,8 @@ Task<void> WritePause::AskOne(Job* job, SessionId id, pb::PauseWritesRequest req
     Status done = co_await clients_.WriteOut(id, pb::PAUSE_WRITES, &request, until, &attempt);
     if (done) {
       session = sessions_.Find(id);
-      // An old client may keep a write grant that it gets while flushing. Record its earlier grant count, so that it is
-      // asked again until it needs no new grant.
+      // Remember the client's count of write grants; it is asked again if the count changes. For an old client use the
+      // count from before the request, because it may keep a grant that it got while flushing.
       if (session) participant.answered = session->knows_areas ? session->grants : before;
       if (session && session->was_late) caught_up_.insert(id);
       participant.blocks.clear();
@@ -178,7 +187,8 @@ Task<void> WritePause::AskOne(Job* job, SessionId id, pb::PauseWritesRequest req
     }
     if (Now() < examine_at) continue;
     co_await Examine(job, id, deadline, &attempt);
-    examine_at = Now() + (Now() - began) / 2;  // back off, since a new request makes the client start its flush again
+    // Examine less and less often, since each examination may send a new request, which restarts the client's flush.
+    examine_at = Now() + (Now() - began) / 2;
   }
 }
 

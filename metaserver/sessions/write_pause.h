@@ -23,7 +23,7 @@ class WritePause {
  public:
   // Why the snapshot of a directory is still waiting.
   struct Blocker {
-    InodeId file;  // 0 if unknown
+    InodeId file;  // the file that holds up the snapshot; 0 if unknown
     std::string why;
   };
   using Blockers = std::map<InodeId, Blocker>;  // by directory
@@ -31,19 +31,22 @@ class WritePause {
   WritePause(Background& background, Driver& driver, Sessions& sessions, Leases& leases, ChunkHooks& chunks,
              ClientCalls& clients, Metrics& metrics);
 
-  // Runs `operation` at an instant when the metadata includes every change in `directories` that a program was told had
-  // succeeded, and nobody can change a chunk there without a new write grant. Only one Run at a time. While it waits,
-  // it calls `gives_up` several times a second. Errors: the operation's; kTimeout once `gives_up` has returned true.
-  // Without `hold`, the operation runs as soon as the clients have flushed.
+  // Pauses the clients' writes in `directories`, and runs `operation`. At that instant the metadata includes every
+  // change there that was reported to a program as successful, and no chunk there can change without a new write grant.
+  // If `hold` is false, writes are not blocked, and the operation runs as soon as the clients have flushed.
+  // Calls `gives_up` several times a second while waiting, and fails with kTimeout once that returns true. Also returns
+  // the operation's errors. Only one Run at a time.
   Task<Result<TxnId>> Run(std::set<InodeId> directories, bool hold, FunctionRef<Status(View&)> operation,
                           FunctionRef<bool(const Blockers&)> gives_up);
 
  private:
   struct Participant {
-    std::optional<uint64_t> answered;  // Session::grants when it answered the current step, if it has
+    // Set once the client has answered the current step (DRAIN or HOLD): its count of write grants (Session::grants)
+    // then. If that count changes, the client must be asked again.
+    std::optional<uint64_t> answered;
     bool skipped = false;
-    bool asked = false;        // since the clients last resumed
-    std::set<InodeId> exempt;  // the files that it was last told it need not flush
+    bool asked = false;        // the client was asked to pause, and not yet told to resume
+    std::set<InodeId> exempt;  // the files that the client was last told it need not flush
     Blockers blocks;
   };
   struct Job {
@@ -54,9 +57,10 @@ class WritePause {
     Blockers cuts;
     bool may_skip = true;  // whether unaffected clients and files may be left unpaused
     bool given_up = false;
-    SteadyTime judged{};        // when `gives_up` was last asked
-    size_t examined_opens = 0;  // open files of the clients that were checked instead of asked first
-    int surprises = 0;          // attempts that failed because an unpaused client had begun to write
+    SteadyTime judged{};  // when `gives_up` was last called
+    // The total of open files of the clients that were examined to see whether they need to be asked to pause.
+    size_t examined_opens = 0;
+    int surprises = 0;  // attempts that failed because an unpaused client had begun to write
   };
 
   Task<Result<TxnId>> RunHeld(Job* job, Duration limit);
@@ -84,7 +88,8 @@ class WritePause {
   Leases& leases_;
   ChunkHooks& chunks_;
   ClientCalls& clients_;
-  std::set<SessionId> caught_up_;  // sessions that returned late after a restart, and have flushed since
+  // Sessions that reconnected late after a metaserver restart, and have since flushed their buffered changes.
+  std::set<SessionId> caught_up_;
   Histogram& held_seconds_;
   Counter& asked_;
 };

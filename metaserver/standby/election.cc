@@ -22,7 +22,8 @@ void Protocol::Elect() {
 
 // Returns how long to wait for a silent primary before trying to take over.
 BootTime Protocol::ElectionTimeout() const {
-  if (record_.revision == 0 || record_.in_sync == std::set{self_}) return {};  // nobody else can lead
+  // Don't wait if etcd's record is still unknown, or if no other member is in sync and so could be the primary.
+  if (record_.revision == 0 || record_.in_sync == std::set{self_}) return {};
   BootTime timeout = On(Rule::kSilence) ? settings_.silence : 2 * settings_.beat;
   for (Member member : record_.in_sync) {
     if (member < self_ && member != record_.primary) timeout += settings_.stagger;
@@ -40,7 +41,7 @@ void Protocol::TakeOver() {
   next.term = term_ + 1;
   next.primary = primary;
   if (primary != self_) {
-    // Leaves the appointed member as the only one in sync, so it takes over once it reads the record.
+    // Make the appointed member the only one in sync. It then takes over as soon as it reads the record.
     next.in_sync.clear();
   } else {
     if (record_.primary != self_) next.in_sync.erase(record_.primary);
@@ -71,9 +72,9 @@ bool Protocol::DoubtAllows() const {
   return true;
 }
 
-// Returns who should become primary: this member or, if it may have lost log entries, whichever of it and the
-// out-of-sync members has the longest log. Returns 0 if that is not known yet, or if even the longest log ends before
-// record_.floor, a position that all in-sync members had synced.
+// Returns the member that should become primary. That is this member, unless it may have lost log entries; then it is
+// the one with the longest log among this member and the out-of-sync members. Returns 0 if their answers are still
+// awaited, or if even the longest log ends before record_.floor, which all in-sync members had synced.
 Member Protocol::Newest() const {
   if (!in_doubt_) return self_;
   Member newest = self_;

@@ -58,8 +58,9 @@ std::string EtcdConfig(const EtcdDirectory& directory, Member self, uint64_t epo
                                       {"heartbeat-interval", 100},
                                       {"election-timeout", 500},
                                       {"pre-vote", true},
-                                      // Disabled, as it requires all members to be connected for five seconds. Adding a
-                                      // learner can't cost the majority.
+                                      // This check would refuse membership changes until all members have been
+                                      // connected for five seconds. It is not needed, as adding a non-voting member
+                                      // can't cost the majority.
                                       {"strict-reconfig-check", false},
                                       {"enable-grpc-gateway", true},
                                       {"auto-compaction-mode", "revision"},
@@ -67,7 +68,7 @@ std::string EtcdConfig(const EtcdDirectory& directory, Member self, uint64_t epo
                                       {"logger", "zap"},
                                       {"log-level", "error"},
                                       {"log-outputs", {"stderr"}},
-                                      {kPlaceKey, PlaceOf(directory)}};  // etcd ignores it
+                                      {kPlaceKey, PlaceOf(directory)}};  // Shoal's own key, which etcd ignores
   return config.dump(2) + "\n";
 }
 
@@ -153,7 +154,7 @@ Result<bool> IsVoter(const EtcdDirectory& directory, const EtcdClient& own, Memb
   if (directory.Look() != State::kStarted || !IsOf(directory.Config(), self, epoch)) return false;
   const Result<EtcdMember> found = own.Self();
   if (!found || found->peer_url == EtcdDirectory::Url(Socket::kPeer, self)) return found && !found->learner;
-  TRY(directory.Cancel());  // stop it: it has another member's data
+  TRY(directory.Cancel());  // stop this etcd, as it runs on another member's data
   return false;
 }
 
@@ -173,7 +174,7 @@ Result<Record> FoundEtcd(const EtcdDirectory& directory, const Record& first) {
   const EtcdClient etcd(directory, first.primary, kTendTime);
   Result<Record> made = Fail(ErrorCode::kTimeout, "shoal-etcd has not started it");
   for (const auto deadline = Now() + kFoundingTime; Now() < deadline; std::this_thread::sleep_for(kFoundingPause)) {
-    if (directory.Look() != State::kStarted) continue;  // the previous etcd may still answer
+    if (directory.Look() != State::kStarted) continue;  // don't write yet: the etcd being replaced might answer
     made = etcd.Swap(first);
     if (made) return made;
   }
@@ -194,10 +195,10 @@ Status TendEtcd(const EtcdDirectory& directory, Member self, const Record& known
     const EtcdClient other(directory, member, kTendTime);
     Result<std::vector<EtcdMember>> members = TidyMembers(other, self, epoch);
     if (!members) continue;
-    if (voter && own.Read(epoch)) return {};  // a majority has formed since the first attempt
+    if (voter && own.Read(epoch)) return {};  // the local etcd works after all: a majority has just formed
     return Enter(directory, self, epoch, other, std::move(*members), replace);
   }
-  if (voter) return {};  // the lack of a majority is reported when the record is read
+  if (voter) return {};  // a missing majority is reported elsewhere, when reading the record fails
   return Fail(ErrorCode::kUnavailable, directory.Look() == State::kNone
                                            ? "etcd has no data, and the others have no majority"
                                            : "etcd is not running, and the others have no majority");

@@ -92,7 +92,9 @@ Status EtcdDirectory::DeleteSockets() const {
   const std::string config = Config();
   TRY_ASSIGN(const std::vector<std::string> names, RealFiles().List(path_));
   for (const std::string& name : names) {
-    if (config.contains(fmt::format("\"unix://{}\"", name))) {  // only this etcd's own sockets appear as whole values
+    // Match the whole quoted URL, so that only this etcd's own sockets are deleted, not those that lead to other
+    // members.
+    if (config.contains(fmt::format("\"unix://{}\"", name))) {
       TRY(RealFiles().Unlink(path_ + "/" + name));
     }
   }

@@ -72,7 +72,7 @@ void EtcdKeeper::Answered(const Result<Record>& answer) {
 
 void EtcdKeeper::Tick(const Record& known, bool enters) {
   if (const uint64_t epoch = EpochOf(known.term); std::exchange(epoch_, epoch) != epoch) {
-    own_problem_ = "etcd is starting";  // a vote in the previous epoch's cluster does not count
+    own_problem_ = "etcd is starting";  // a new epoch has a new etcd cluster, in which this etcd has no vote yet
     tend_at_ = {};
   }
   if (tending_ || stopping_ || Now() < tend_at_) return;

@@ -19,8 +19,8 @@ namespace shoal::meta::standby {
 // methods except Stop run on the event loop.
 class EtcdKeeper {
  public:
-  // `learn` is called on the loop with each record that etcd has answered with. `dial` leads to the other members'
-  // etcds, also when `directory` is missing, full or read-only.
+  // `learn` is called on the event loop with each leadership record received from etcd. `dial` connects to the other
+  // members' etcds, and works even if `directory` is missing, full or read-only.
   EtcdKeeper(EventLoop& loop, EtcdDirectory directory, Member self, EtcdClient::Dial dial,
              std::function<void(const Record&)> learn);
   // Waits for the background threads; call it off the loop. The callbacks that they have posted to the loop must run
@@ -31,7 +31,8 @@ class EtcdKeeper {
   // not answer, `learn` is not called.
   void Read(const Record& known) { Ask(known, false); }
   void Swap(const Record& next) { Ask(next, true); }
-  // Starts the periodic check of etcd when it is due. `enters`: this metaserver is ready for its etcd to get a vote.
+  // Starts the periodic check of etcd when it is due. Set `enters` once this metaserver has the metadata; until then
+  // its etcd does not join the etcd cluster.
   void Tick(const Record& known, bool enters);
 
   // Return why the leadership record can't be read from etcd, and why this metaserver's own etcd has no vote. Each is
@@ -41,7 +42,7 @@ class EtcdKeeper {
 
  private:
   void Ask(const Record& record, bool swap);
-  Result<Record> AskAnybody(const Record& record, bool swap) const;  // on a thread
+  Result<Record> AskAnybody(const Record& record, bool swap) const;  // runs on a background thread
   void Answered(const Result<Record>& answer);
   void Tended(const Status& tended);
 

@@ -124,7 +124,7 @@ class Supervisor {
         // Give etcd a clean environment, without the caller's variables or systemd's notification socket.
         const char* const settings[] = {
 #ifdef __aarch64__
-            "ETCD_UNSUPPORTED_ARCH=arm64",  // else etcd 3.4 exits
+            "ETCD_UNSUPPORTED_ARCH=arm64",  // without this, etcd 3.4 refuses to run on ARM
 #endif
             nullptr};
         execle(program_.c_str(), "etcd", "--config-file", EtcdDirectory::kConfigName, nullptr, settings);

@@ -160,7 +160,7 @@ Task<void> EtcdRelay::Accept(std::shared_ptr<Gateway> gateway, EtcdDirectory::So
     if (good) {
       tasks_.Spawn(Forward(gateway, kind, pipe));
     } else {
-      gateway->StopListening(kind);  // out of descriptors
+      gateway->StopListening(kind);  // accept failed, probably for lack of file descriptors
     }
   }
 }

@@ -43,7 +43,8 @@ const pb::MemberStatus& MemberView::self() const {
 std::optional<Objection> ObjectionToForce(const MemberView& chosen, const std::vector<MemberView>& views,
                                           bool others_are_gone) {
   const std::string& name = chosen.self().member().name();
-  if (chosen.status.serves()) return std::nullopt;  // the serving primary has all changes, and no other one serves
+  // No objection to forcing the serving primary: it has all changes, and no other metaserver serves.
+  if (chosen.status.serves()) return std::nullopt;
   for (const MemberView& other : views) {
     const std::string& its = other.self().member().name();
     if (other.status.members().empty()) {

@@ -9,7 +9,7 @@
 namespace shoal::meta::standby {
 namespace {
 
-constexpr size_t kHeader = 12;  // length, checksum
+constexpr size_t kHeader = 12;  // bytes of a record's header: its length and checksum
 
 void Put(std::string* out, const auto& number) { out->append(reinterpret_cast<const char*>(&number), sizeof number); }
 

@@ -18,8 +18,10 @@ namespace shoal::meta::standby {
 namespace {
 
 constexpr uint64_t kLogFileBytes = 16 << 20;
-constexpr uint64_t kFewInodes = 32;  // a LevelDB compaction may need this many
-constexpr Duration kStateSync = 5s;  // how often the database is synced; the log covers the interval
+// With fewer free inodes than this, the disk counts as nearly full, since a LevelDB compaction may need that many.
+constexpr uint64_t kFewInodes = 32;
+// How often the database is synced. After a crash, later changes are reapplied from the replication log.
+constexpr Duration kStateSync = 5s;
 
 Position PositionOf(const Database& database) { return {database.last().term(), database.last().txn()}; }
 
@@ -233,7 +235,7 @@ void MemberDisk::UseDatabase() {
   writer_ = std::make_unique<DbWriter>(loop_, database_->db(), database_->log(), kStateSync);
   const auto logged = [this](TxnId txn) {
     applied_txn_ = std::max(applied_txn_, txn.value);
-    if (writer_) listener_.applied();  // else it is being stopped
+    if (writer_) listener_.applied();  // `writer_` is null while it is being stopped
   };
   const auto durable = [this](TxnId txn) {
     for (; !unsynced_.empty() && unsynced_.front().txn <= txn.value; unsynced_.pop_front()) state_ = unsynced_.front();
@@ -245,7 +247,7 @@ void MemberDisk::UseDatabase() {
   };
   writer_->Raise(&database_->mark());
   writer_->Start({.logged = logged, .durable = durable, .failed = failed});
-  database_->damage().Note(member_.damage());  // damage found by an earlier process
+  database_->damage().Note(member_.damage());  // restore the note of damage that an earlier process saved
   database_->damage().Listen([this](const std::string& what) { loop_.Post([this, what] { Damaged(what); }); });
   scrubber_ = std::make_unique<MetadataScrubber>(*database_, options_, metrics_);
   scrubber_->StartForMember();
@@ -273,7 +275,8 @@ void MemberDisk::Apply(const std::vector<Group>& groups) {
   given_ = groups.back().at;
   if (!usable_ && member_.has_state()) return;  // the log keeps the entries until the database is replaced
   leveldb::WriteBatch batch;
-  std::optional<Position> last;  // only a group with changes leaves its position in the database
+  // The last entry that has changes. Empty entries don't advance the position stored in the database.
+  std::optional<Position> last;
   std::string_view cluster;
   for (const Group& group : groups) {
     if (!writer_ || !ReadChanges(*group.changes, &batch, &cluster))
@@ -293,8 +296,8 @@ void MemberDisk::Apply(const std::vector<Group>& groups) {
 
 void MemberDisk::Install(Position at, bool lacks, Callback done) {
   writer_.reset();
-  // If a takeover was forced since the old database was written (the epochs differ), that database may have changes
-  // that the forced primary lacked. It is kept, but not reported as a loss, since the operator knows of the risk.
+  // If the epochs differ, a takeover was forced since the old database was written, and that database may have changes
+  // that the new primary lacked. Keep it then, but don't report a loss, since the operator accepted that risk.
   const bool forced = EpochOf(given_.term) != EpochOf(at.term), loses = database_ && !forced && (lacks || at < given_);
   const bool keep = !database_ || forced || loses;
   usable_ = false;
@@ -315,8 +318,9 @@ void MemberDisk::Install(Position at, bool lacks, Callback done) {
   });
 }
 
-// Replaces the database by the new copy, then restarts the log at `at`. After a crash in between, the next start
-// restarts the log. Returns the directory of the old database if it is kept, else "". Runs on a background thread.
+// Replaces the database by the new copy, then restarts the log at `at`. If the process crashes between the two steps,
+// the log is restarted at the next startup. Returns the directory of the old database if it is kept, else "". Runs on a
+// background thread.
 Result<std::string> MemberDisk::Switch(Position at, bool keep) {
   scrubber_.reset();
   database_.reset();

@@ -70,9 +70,9 @@ class MemberDisk {
   Position state() const { return state_; }
   void Forget(Position through);
 
-  // Replaces the database by the copy that PrepareState has made, and restarts the log at `at`, where the copy ends.
-  // Make no other request until `done` is called. The old database is deleted only if it is known to contain nothing
-  // that the copy lacks. `lacks`: the copy is known to lack something.
+  // Replaces the database by the copy that PrepareState has made, and restarts the log at `at`, the copy's position.
+  // Make no other request until `done` is called. The old database is kept aside if it may have changes that the copy
+  // lacks; pass `lacks` as true if that is already known.
   void Install(Position at, bool lacks, Callback done);
 
  private:
@@ -105,8 +105,9 @@ class MemberDisk {
   bool usable_ = false;
   uint32_t least_level_ = 0;
 
-  uint64_t last_write_ = 0, written_ = 0, wanted_sync_ = 0, synced_ = 0;  // numbers of Writes
-  int in_order_ = 0;                                                      // jobs that later Writes must wait for
+  // Sequence numbers of log Write actions: the last one requested, written, asked to be synced, and synced.
+  uint64_t last_write_ = 0, written_ = 0, wanted_sync_ = 0, synced_ = 0;
+  int in_order_ = 0;  // the number of unfinished background jobs that later log writes must wait for
   bool syncing_ = false, looking_ = false, stopping_ = false, short_of_space_ = false;
   Position given_, state_;
   uint64_t applied_txn_ = 0;

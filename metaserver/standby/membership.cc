@@ -95,7 +95,8 @@ Status BecomeFirst(const MetaServerOptions& options, const RpcContext& context, 
   member.set_cluster_uuid(context.cluster_uuid);
   member.set_incarnation(context.incarnation);
   member.set_has_state(true);
-  TRY(DeleteMember(*options.files.files, options.data_dir));  // what an interrupted `disable` has left
+  // Remove any member file and log that an interrupted `standby disable` has left.
+  TRY(DeleteMember(*options.files.files, options.data_dir));
   return FoundGroup(options, member, Record{.members = {{member.id(), ContactOf(options, where)}}});
 }
 

@@ -16,8 +16,8 @@ namespace shoal::meta::standby {
 
 // What is known of this metaserver's own network address.
 struct Whereabouts {
-  uint16_t port = 0;       // that it listens on
-  std::string local_host;  // its host address on some connection with a peer
+  uint16_t port = 0;       // the port that this metaserver listens on
+  std::string local_host;  // the local address of one of its connections with a peer
 };
 
 // Returns the backup settings that this metaserver reports to the others; empty if it has no backup directory. Any

@@ -20,11 +20,11 @@ void Node::OnDamage(const std::string& what) {
   if (halted_) return;
   if (peers_.condition().damage().empty())
     host_.note(EventKind::kMetadataDamaged, fmt::format("the metadata of {} is damaged: {}", NameOf(self_), what));
-  if (member().damage().empty()) return;  // there is nobody to copy from
+  if (member().damage().empty()) return;  // not recorded if there is no other metaserver to copy the database from
   peers_.condition().set_damage(member().damage());
   protocol_->Damaged();
-  // Hand over at once, so that the operation that found the damage doesn't fail to a client if a standby can answer
-  // instead.
+  // Hand over to a standby at once, so that the client whose request hit the damage gets its answer from the standby
+  // instead of an error.
   if (protocol_->serves()) GiveWay("its metadata is damaged");
   if (!disk_->is_usable()) StopCore();
 }
@@ -55,7 +55,8 @@ bool Node::GiveWay(const std::string& why) {
              (withholds_until_ == SteadyTime{} || Now() > withholds_until_ + kBetweenWaits)) {
     LogWarning("{} stops serving until a standby is in sync: {}", NameOf(self_), why);
     withholds_until_ = Now() + kSuccessorTime;
-    successor = self_;  // resign without a successor: serving can restart only in a new term
+    // Resign without naming a successor. That is the way to stop serving; serving can resume only in a new term.
+    successor = self_;
   } else {
     return false;
   }

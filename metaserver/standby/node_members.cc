@@ -17,7 +17,8 @@ namespace {
 
 constexpr Duration kAway = 1500ms;  // a member that is silent for longer than this counts as away
 constexpr Duration kRecordTime = 10s, kLeaveTime = 2s;
-constexpr Duration kNobodyLeads = 15s;  // longer than any election takes
+// After this long without a primary, a takeover may be forced even if etcd works. No election takes that long.
+constexpr Duration kNobodyLeads = 15s;
 constexpr size_t kMaxMembers = 7;
 
 }  // namespace
@@ -306,7 +307,7 @@ Task<void> Node::Join(Request request) {
 Task<Status> Node::Admit(const pb::JoinStandbyRequest* request) {
   const Member id = request->member().id();
   const Contact wanted{request->member().name(), request->member().address()};
-  if (record_.members.contains(id)) co_return Status();  // a repeated request
+  if (record_.members.contains(id)) co_return Status();  // already a member: the request was repeated
   CO_TRY(ExpectRolesCanChange());
   if (!WorksWith(request->protocol())) {
     co_return Fail(ErrorCode::kNotSupported,

@@ -62,7 +62,8 @@ void Node::Term::Advance() {
 Status Node::Term::AddLog(const pb::FollowingCopy& copy, pb::MetaBackupReadResponse* piece) const {
   if (is_over()) return Fail(ErrorCode::kCancelled, "this metaserver is no longer the primary");
   TRY(ReadLog(node_.protocol_->log(), copy.at(), piece));
-  // Keep the log from the request's position rather than the answer's, because the standby may repeat the request.
+  // Record the request's log position, not the response's, as the point from which the log must be kept. The standby
+  // may miss the response and repeat the request.
   const pb::LogCursor& needed = copy.at().term() ? copy.at() : piece->at();
   if (node_.protocol_->peers().contains(copy.member())) copies_[copy.member()] = {needed.term(), needed.txn()};
   return {};

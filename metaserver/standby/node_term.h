@@ -48,9 +48,9 @@ class Node::Term final : public Primacy {
   const std::string name_;
   const BootTime brief_caches_end_;
   Listener listener_;
-  std::string changes_;                        // not submitted yet
+  std::string changes_;                        // serialized changes that are not submitted to the log yet
   TxnId last_;                                 // the last transaction in changes_
-  mutable std::map<Member, Position> copies_;  // for NeededBy
+  mutable std::map<Member, Position> copies_;  // the log position that each copying standby has reached
   bool ended_ = false;
 };
 

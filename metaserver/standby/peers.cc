@@ -10,7 +10,8 @@ namespace {
 
 constexpr Duration kPeerTime = 3s;  // the timeout for connecting, and for a response
 constexpr Duration kDismissTime = 500ms;
-constexpr Duration kMisaddressedTime = 1s;  // less than an election takes
+// How long requests may arrive only for another member before that is reported. Shorter than an election takes.
+constexpr Duration kMisaddressedTime = 1s;
 constexpr size_t kPartBytes = 1 << 20;
 // Messages to a peer are dropped beyond these limits, which are below what the receiver accepts (connection.cc).
 constexpr size_t kMaxQueuedBytes = 64 << 20, kMaxUnanswered = 2500;

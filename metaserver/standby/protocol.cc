@@ -60,16 +60,17 @@ void Protocol::Receive(const Message& message, BootTime now) {
 
 void Protocol::Learn(const Record& record, BootTime now) {
   now_ = now;
-  if (record.revision < record_.revision || record.term < term_) return;  // a late answer
+  if (record.revision < record_.revision || record.term < term_) return;  // ignore an outdated record
   const bool changed = record.revision > record_.revision;
   record_ = record;
   if (changed) {
     const bool tried = proposal_.has_value();
     const bool won = tried && proposal_->term == record.term && record.primary == self_;
-    proposal_.reset();  // the proposed swap has taken effect, or never will
+    proposal_.reset();  // the revision has changed, so the pending compare-and-swap has taken effect or never will
     if (!won && !won_ && record.primary == self_ && record.term > started_term_) {
-      // Another member appointed this one as primary. So assume that the last primary was heard just now and, if this
-      // is the only in-sync member, that its log may lack entries.
+      // Another member appointed this one as primary. To be safe, assume that the previous primary was heard just now,
+      // so that its leases are waited out. If this is the only in-sync member, also assume that its log may lack
+      // entries.
       heard_ = now;
       in_doubt_ |= record.in_sync.size() == 1;
     }
@@ -120,7 +121,8 @@ bool Protocol::Copied(uint64_t term, std::optional<Position> state, BootTime now
   if (term != term_) return false;
   copying_ = false;
   if (!state || (same_history_ && *state < committed_ && On(Rule::kNoOlderCopy))) return false;
-  // A new process id, so that the primary forgets what this member acknowledged beyond the copy.
+  // Take a new run number (process id), so that the primary forgets this member's earlier acknowledgements, which may
+  // go beyond the copy.
   if (std::exchange(damaged_, false)) ++run_;
   in_doubt_ = true;
   told_.reset();
@@ -244,7 +246,8 @@ void Protocol::Resign(Member successor, BootTime now) {
   now_ = now;
   if (!leads_) return;
   if (const auto peer = peers_.find(successor); peer != peers_.end()) {
-    // Sends the latest synced position, which the successor records in etcd as the least that a primary must have.
+    // First send an Append, which carries the log position that all in-sync members have synced. The successor stores
+    // that in etcd, so that no member with a shorter log can become primary.
     Feed(successor, peer->second);
     Tell(successor, HandOver{});
   }
@@ -380,8 +383,9 @@ void Protocol::ChangeInSync() {
   if (next.in_sync != record_.in_sync || next.members != record_.members) Propose(std::move(next));
 }
 
-// Removes from the in-sync set the members that ask to leave, but keeps two if there are more than two members. So when
-// all are stopped in turn, the last one can't acknowledge changes that only its own disk has.
+// Removes from the in-sync set the members that ask to leave. In a group of three or more, keeps at least two in the
+// set. Otherwise, when all members are stopped in turn, the last one would acknowledge changes that only its own disk
+// has.
 void Protocol::DropLeavers(Record* next) const {
   for (const auto& [member, peer] : peers_) {
     if (peer.leaves && !IsOneOfLastTwo(*next, member)) next->in_sync.erase(member);
@@ -440,13 +444,14 @@ void Protocol::OnAppend(Member from, uint64_t term, const Append& append) {
   const uint64_t before = last_write_;
   const bool accepted = Accept(append);
   SyncSoon(append.sync);
-  if (!accepted || last_write_ == before) Acknowledge(!accepted);  // otherwise Written acknowledges the entries
+  // If entries are being written, Written sends the Ack later.
+  if (!accepted || last_write_ == before) Acknowledge(!accepted);
 }
 
 void Protocol::CopyIfNeeded(Member from, const Append& append) {
   const bool unknown = append.unknown == Matched();
-  // A damaged member starts copying the database only after it has left the in-sync set, so that nobody waits for it.
-  // By then it also knows whether its log matches the primary's.
+  // A member with a damaged database starts copying the primary's only after it has left the in-sync set, so that
+  // commits don't wait for the copy. It also waits until it knows that its log matches the primary's (`told_`).
   const bool mends = damaged_ && told_ && append.serves && record_.term == term_ && !record_.in_sync.contains(self_);
   if (copying_ || !(unknown || mends)) return;
   copying_ = true;
@@ -461,7 +466,8 @@ bool Protocol::Accept(const Append& append) {
   auto next = append.groups.begin();
   for (; next != append.groups.end() && (next->at <= committed_ || log_.Has(next->at)); ++next) after = next->at;
   if (next != append.groups.end()) {
-    if (after < committed_) return false;  // the primary lacks entries committed here, and will ask for a copy
+    // The primary lacks entries that are committed here. It will tell this member to copy its database.
+    if (after < committed_) return false;
     WriteGroups(after, {next, append.groups.end()});  // replaces any uncommitted entries of an earlier primary
   }
   matched_ = std::max(matched_, append.groups.empty() ? append.previous : append.groups.back().at);

@@ -34,8 +34,9 @@ enum class Rule {
   kNone,
   // A log entry is committed only when every in-sync member has it in its log, so any member that takes over has it.
   kAllHaveIt,
-  // While the outcome of a compare-and-swap in etcd is unknown, the primary waits for the members of both the old and
-  // the proposed in-sync set. An unanswered swap may take effect at any time, until the record has another revision.
+  // While a change of the in-sync set in etcd has an unknown outcome, commits wait for the members of both the old and
+  // the proposed set. That is because an unanswered compare-and-swap may still take effect, until etcd's record has a
+  // new revision.
   kBothSets,
   // The primary answers requests, even reads, only while each other in-sync member has acknowledged a message that was
   // sent less than Settings::lease ago.
@@ -60,8 +61,9 @@ enum class Rule {
   kTermOnDisk,
   // What a member acknowledged before its process was restarted does not count, as a power cut may have erased it.
   kThisRun,
-  // A member in doubt (it may have lost log entries that it had acknowledged) takes over only if each other in-sync
-  // member either is in doubt too and has no more log, or has been silent for Settings::timeout.
+  // Restricts takeovers by a member that may have lost log entries that it had acknowledged. Each other in-sync member
+  // must either have been silent for Settings::timeout, or also suspect such a loss and have no longer a log than this
+  // member has.
   kDoubt,
   // A member joins the in-sync set only when it has all committed log entries.
   kHasAll,
@@ -69,8 +71,8 @@ enum class Rule {
   kHasAllOnDisk,
   // A member whose disk hangs stops sending messages, so that the others continue without it.
   kHangingDisk,
-  // A primary that has lost its lease and can't change the record in etcd stops sending for a while, so that another
-  // member, which may be able to, can take over.
+  // A primary that has lost its lease (the standbys no longer acknowledge it) and can't change the record in etcd stops
+  // sending for a while. That lets a member that can still reach etcd take over.
   kStuck,
   // A primary stops answering before it hands over, so its successor need not wait for Settings::silence.
   kResignFirst,
@@ -83,26 +85,29 @@ enum class Rule {
   // A member's run number identifies its process, and rises at each start. If a rolled-back disk has made it lower than
   // the one the primary knows, the member picks a higher one, as the primary would ignore its acknowledgements.
   kLaterRun,
-  // A member replaces its database by a copy of the primary's only if the copy has all that the member has committed.
-  // This does not apply if their logs may have diverged.
+  // A member replaces its database by a copy of the primary's only if the copy contains every entry that the member has
+  // committed. The exception is when the member's log may have diverged from the primary's.
   kNoOlderCopy,
 };
 
-// A member's run number rises at each start by a random step up to this, so that a start from an old copy of its disk
-// is unlikely to repeat a number.
+// The largest random step by which a member's run number (the id of its process) rises at each start. The step is
+// random so that a start from an old copy of the disk is unlikely to repeat a number.
 inline constexpr uint64_t kRunStep = 1 << 24;
 
 // The protocol's timeouts and limits. Tests change them.
 struct Settings {
-  BootTime beat = 150ms;      // the primary sends to each member at least this often
-  BootTime evict = 800ms;     // a member that lags this long is removed from the in-sync set
-  BootTime lease = 1200ms;    // the primary may answer this long after sending an acknowledged message
+  BootTime beat = 150ms;   // the primary sends to each member at least this often
+  BootTime evict = 800ms;  // a member that lags this long is removed from the in-sync set
+  // How long the primary may answer clients, counted from when it sent a message that the standbys have acknowledged.
+  BootTime lease = 1200ms;
   BootTime silence = 1500ms;  // a standby takes over after hearing nothing for this long
-  // The extra wait of each further in-sync standby, in the order of their ids, before it takes over.
+  // Staggers takeovers: a standby waits this much longer for each in-sync standby that has a lower id.
   BootTime stagger = 300ms;
-  BootTime client_lease = 3s;     // how long clients trust their caches, since they sent the request
-  BootTime clock_error = 100ms;   // allowed drift of two clocks over lease + client_lease
-  BootTime timeout = 10s;         // how long a member that may have lost entries waits for silent ones
+  BootTime client_lease = 3s;    // How long a client may use a cached answer, counted from when it sent the request.
+  BootTime clock_error = 100ms;  // allowed drift of two clocks over lease + client_lease
+  // How long a member that may have lost log entries waits to hear from the other in-sync members before it takes over
+  // without them. Also the pause after a member's failed attempt to join the in-sync set.
+  BootTime timeout = 10s;
   BootTime etcd_timeout = 500ms;  // an unanswered request to etcd is repeated after this
   BootTime write_hangs = 1s;      // a log write without progress for this long means a hung disk
   BootTime sync_hangs = 5s;
@@ -120,8 +125,8 @@ struct Contact {
   bool operator==(const Contact&) const = default;
 };
 
-// The leadership record that etcd stores. `revision` is etcd's mod_revision of it, with the epoch in the upper bits; 0:
-// not known.
+// The record in etcd that says which metaserver is primary and which are in sync. `revision` is 0 if unknown. Otherwise
+// its lower bits are etcd's mod_revision, and its upper bits the epoch (the number of the etcd cluster).
 struct Record {
   uint64_t revision = 0;
   uint64_t term = 0;
@@ -145,21 +150,23 @@ struct Append {
   Position previous;
   std::vector<Group> groups;
   Position committed;
-  bool serves = false;  // the sender is serving, so its log has all that was ever committed
-  Position sync;        // make your log durable up to here
-  BootTime sent{};      // by the sender's clock
-  // Set to the receiver's Ack::matched if the primary's log lacks that position. The receiver must then copy the
-  // primary's database, and continue from there.
+  bool serves = false;  // the sender serves clients, so its log has every entry ever committed
+  Position sync;        // the receiver must sync its log up to this position
+  BootTime sent{};      // when this message was sent, by the sender's clock
+  // Set if the primary can't find the receiver's last reported log position (Ack::matched) in its own log; holds that
+  // position. The receiver must then copy the primary's database, and continue from the copy.
   std::optional<Position> unknown;
-  bool lacks = false;  // the primary lacks position `unknown`, and not just because it trimmed old entries
-  Position durable;    // synced up to here on all in-sync members
+  // True if position `unknown` is missing from the primary's log because the logs differ, rather than because old
+  // entries were trimmed.
+  bool lacks = false;
+  Position durable;  // synced up to here on all in-sync members
 };
 // A standby's answer to an Append: how much of the primary's log it has.
 struct Ack {
   uint64_t run = 0;
   Position matched;      // the log equals the primary's up to here, and survives a process crash
-  Position durable;      // up to here it also survives a power cut
-  bool missed = false;   // the log lacks Append::previous
+  Position durable;      // the matching part of the log is synced to disk up to here
+  bool missed = false;   // the entries were refused, as the log lacks Append::previous
   BootTime sent{};       // echoes Append::sent
   bool leaves = false;   // asks to be removed from the in-sync set: it is stopping or damaged
   bool damaged = false;  // its database is damaged, and it has to copy the primary's
@@ -212,9 +219,9 @@ struct SwapRecord {
 struct Apply {
   Position through;
 };
-// Start serving clients as the primary; the whole log is committed. `in_doubt`: this member may have lost log entries
-// in a power cut. Clients replay missing changes after every takeover regardless, as an earlier primary may have lost
-// them.
+// Start serving clients as the primary; the whole log is committed. `in_doubt` is true if this member may have lost log
+// entries in a power cut. Even if it is false, clients replay the changes that are missing, since an earlier primary
+// may have lost some.
 struct Lead {
   bool in_doubt = false;
 };
@@ -224,7 +231,7 @@ struct Follow {};
 struct CopyState {
   Member from = 0;
   uint64_t term = 0;
-  bool keep = false;  // the local database has committed changes that the copy lacks: don't delete it
+  bool keep = false;  // Don't delete the local database, as it has committed changes that the copy lacks.
 };
 // An invariant is broken: end the process before it does harm.
 struct Halt {
@@ -249,7 +256,7 @@ struct Peer {
   BootTime sent{};                  // when the last message was sent to it
   BootTime lease{};                 // the send time of the latest message that it has acknowledged
   BootTime whole{};                 // when it last reported having all committed entries
-  std::optional<Position> unknown;  // its reported position, if the primary's log lacks that
+  std::optional<Position> unknown;  // the log position that it reported, if that is not in the primary's log
   bool leaves = false, damaged = false;
 };
 
@@ -269,9 +276,9 @@ class Protocol {
   void Written(uint64_t number, BootTime now);
   void Durable(uint64_t number, BootTime now);
   void TermKept(uint64_t term, BootTime now);
-  // Reports the end of a CopyState action. `state` is the log position of the durable copy of the database of `term`'s
-  // primary, or nullopt if copying failed. If this returns true, the owner must replace the database by the copy and
-  // restart the log there, before anything else happens.
+  // Reports that copying the database of `term`'s primary (a CopyState action) has ended. `state` is the log position
+  // of the durable copy, or nullopt if copying failed. If this returns true, the caller must at once replace the
+  // database by the copy, and restart the log at `state`.
   bool Copied(uint64_t term, std::optional<Position> state, BootTime now);
   // Trims the log up to `through`. Requires that the database has those entries durably.
   void Forget(Position through) { log_.Forget(std::min(through, committed_)); }
@@ -279,8 +286,8 @@ class Protocol {
   // Reports that the process is about to end. The member asks to leave the in-sync set, and no longer takes over.
   void Leave(BootTime now);
   // Reports that the database is damaged, though the log is intact. The member leaves the in-sync set and copies the
-  // primary's database. Until then it may still become primary, to pass on entries that only its log has; its owner
-  // hands over as soon as another member is in sync.
+  // primary's database. Before that it may still become primary, to pass on entries that only its log has; the caller
+  // must then hand over as soon as another member is in sync.
   void Damaged() { damaged_ = true; }
   // If set, this member waits longer before a takeover, so that others go first.
   void SetReluctant(bool reluctant) { reluctant_ = reluctant; }
@@ -303,7 +310,8 @@ class Protocol {
   // Adds a member to the record in etcd or, if `contact` is empty, removes it. Takes effect with a later
   // compare-and-swap.
   void ChangeMember(Member member, std::optional<Contact> contact, BootTime now);
-  // Stops leading, and tells `successor` to take over. If `successor` is this member, the first to try takes over.
+  // Stops being the primary, and tells `successor` to take over. If `successor` is this member, nobody is told, and an
+  // ordinary election follows.
   void Resign(Member successor, BootTime now);
 
   // ---- for every member ----
@@ -315,7 +323,8 @@ class Protocol {
   bool in_doubt() const { return in_doubt_; }
   // Returns whether this member's log lacks entries that it had synced, so that its disk must have been rolled back.
   bool gone_back() const { return record_.in_sync.contains(self_) && log_.end() < record_.floor; }
-  Member followed() const { return now_ - heard_ < settings_.silence ? primary_ : 0; }  // 0: none
+  // Returns the primary that this member follows, or 0 if none was heard within Settings::silence.
+  Member followed() const { return now_ - heard_ < settings_.silence ? primary_ : 0; }
 
  private:
   // The last Standing message from a member, and when it arrived.
@@ -386,34 +395,39 @@ class Protocol {
 
   GroupLog log_;
   Position written_, durable_, committed_;  // how far the log is written, synced and committed
-  std::deque<Writing> writes_;              // unsynced Writes since the last truncation, numbered without gaps
+  // The Write actions that are not synced yet, with consecutive numbers. Cleared when the log is truncated.
+  std::deque<Writing> writes_;
   uint64_t last_write_ = 0, last_written_ = 0, last_sync_ = 0;
   BootTime write_moved_{}, sync_moved_{};
   bool in_doubt_;
 
   bool won_ = false;     // the record names this member as primary of this term
-  bool leads_ = false;   // it has begun sending its log to the others
-  bool serves_ = false;  // it serves clients
+  bool leads_ = false;   // this member has begun sending its log to the others, as the primary
+  bool serves_ = false;  // this member serves clients
   std::map<Member, Peer> peers_;
-  std::map<Member, std::optional<Contact>> member_changes_;  // for the next proposal
-  Member joining_ = 0;                                       // about to be in sync; commits already wait for it
+  // Members to add or (nullopt) remove in the next update of etcd's record.
+  std::map<Member, std::optional<Contact>> member_changes_;
+  Member joining_ = 0;  // The member that is catching up to join the in-sync set, or 0. Commits already wait for it.
   BootTime joining_since_{};
-  Position found_;  // the end of the log when this term began
+  Position found_;  // the end of the log when this member began to lead, including its first, empty entry
   Position wanted_durable_, durable_everywhere_;
   BootTime no_changes_before_{};
   BootTime could_answer_{};
 
-  Member primary_ = 0;            // the primary that this standby follows
-  Position matched_;              // up to here the log is the primary's
-  std::optional<Position> told_;  // the commit position reported by a primary that knows this process
+  Member primary_ = 0;  // the primary that this standby follows
+  Position matched_;    // this member's log is known to equal the primary's up to here
+  // The primary's commit position, once it has sent an acceptable Append with this process's run number.
+  std::optional<Position> told_;
   bool told_by_metaserver_ = false;
   Position told_durable_;  // what the primary reported as synced on all in-sync members
   BootTime last_sent_{};   // Append::sent of the latest message from the primary
-  BootTime heard_;         // when a primary was last heard; bounds the end of its lease
-  BootTime waits_from_;    // when the wait for Settings::silence began
+  BootTime heard_;         // when a primary was last heard, from which the end of its lease is computed
+  BootTime waits_from_;    // when the current election timeout began
   BootTime questioned_{};
   bool copying_ = false;
-  bool same_history_ = false;  // the database being copied has the same history as the local one
+  // The database being copied is known to come from the same log history as the local one, so the copy must not be
+  // older.
+  bool same_history_ = false;
   std::map<Member, Said> said_;
 };
 

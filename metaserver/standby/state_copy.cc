@@ -17,7 +17,8 @@ namespace shoal::meta::standby {
 namespace {
 
 constexpr Duration kCopyStepTime = 60s, kAfterFailedCopy = 1s;
-constexpr Duration kLogEvery = 100ms;  // how often the log is fetched while the rate limit holds back records
+// How often the primary's log is fetched while the copy of database records is paused by its rate limit.
+constexpr Duration kLogEvery = 100ms;
 const size_t kLogInPiece = TestCap<size_t>(2 << 20, 16 << 10);
 // Updates to records already copied are buffered up to this many bytes. LevelDB loads sorted records cheaply only if
 // its tables don't mix them with updates of earlier keys.
@@ -54,8 +55,8 @@ class CopyLoader {
   Position at() const { return at_; }
 
  private:
-  // Buffers the response's log changes to records already copied, and writes them when the buffer is full or the copy
-  // ends. They can wait, because later responses carry only later keys.
+  // Buffers the response's log entries that update records already copied, and writes them when the buffer is full or
+  // the copy ends. The delay is safe, because the records in later responses all have higher keys.
   Status TakeLog(const pb::MetaBackupReadResponse& piece) {
     log_ += piece.changes();
     const size_t whole = log_.size() - std::min<uint64_t>(log_.size(), piece.at().offset());

@@ -22,7 +22,7 @@ struct CopyCounts {
 // The chunkservers that are not live, or that are live but may hold outdated replicas.
 struct Absences {
   struct State {
-    Presence presence = Presence::kLive;  // a kSuspect (silent) server is stored as kDead
+    Presence presence = Presence::kLive;  // a server that is merely silent (kSuspect) is recorded here as kDead
     bool suspects = false;                // the server is live, but some of its replicas may be outdated
     bool operator==(const State&) const = default;
     // Returns true if the states are equal, or differ only in whether the absent server is still expected back.
@@ -52,7 +52,8 @@ struct AbsentSums {
   void Add(const AbsentSums& other);
 
   int64_t chunks_short = 0, chunks_doubtful = 0;
-  CopyCounts copies;  // the difference from the counts that would hold if all servers were live
+  // How the absent servers change the counts of chunks by number of copies, compared with all servers being live.
+  CopyCounts copies;
 };
 
 }  // namespace shoal::meta

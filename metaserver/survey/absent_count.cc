@@ -11,7 +11,7 @@ namespace {
 const size_t kHeldAtOnce = TestCap<size_t>(4096);  // chunks per scan step, limited because the scan thread is shared
 const size_t kMostDoubtful = TestCap<size_t>(10'000);
 constexpr Duration kAbsencesEvery = 1s, kAfterFailedCount = 60s;
-constexpr Duration kCountAwaited = 2500ms;  // how long after a scan's start CatchUp stops waiting for it
+constexpr Duration kCountAwaited = 2500ms;  // CatchUp waits for a scan until the scan has run this long
 
 }  // namespace
 
@@ -69,7 +69,9 @@ Task<Status> AbsentCount::CatchUp() {
 // Resets the counts of chunks on absent servers if recounting from scratch needs fewer server scans than updating them.
 // Also resets them, to rebuild the list of possibly unreadable chunks, if that list has overflowed but would now fit.
 void AbsentCount::ForgetIfQuicker(const Absences& present) {
-  int64_t saved = 0;  // scans saved by a reset; rescanning a removed server is taken as free, as it has few chunks left
+  // The number of server scans that a reset would save. Rescanning a removed server counts as free, as it has few
+  // chunks left.
+  int64_t saved = 0;
   for (const auto& [id, state] : tally_.absences.servers) {
     if (!present.servers.contains(id)) ++saved;
     else if (present.Of(id) == state && state.presence != Presence::kRemoved) --saved;

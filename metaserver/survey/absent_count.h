@@ -17,7 +17,8 @@ namespace shoal::meta {
 // updates the counts for each changed chunk record. In memory only. Namespace thread; owner: Census.
 class AbsentCount final : public RecordWatcher, ChunkContext {
  public:
-  // `sums` is exact for the current chunk records, given the server states in `absences`, which may be out of date.
+  // Chunk counts, and the server states that they assume. `sums` follows every change of a chunk record, but `absences`
+  // may lag behind the servers' real states.
   struct Tally {
     Absences absences;
     AbsentSums sums;
@@ -55,8 +56,8 @@ class AbsentCount final : public RecordWatcher, ChunkContext {
   ChunkMoments& moments_;
   Counter& read_;
   Tally tally_;
-  // Set while a server's chunks are scanned: the counts that will replace `tally_`. It already has the server's new
-  // state; the scan's sums are added when the scan ends.
+  // Set while one server's chunks are being scanned: the tally that will replace `tally_`. It already has that server's
+  // new state, and gets the scan's sums when the scan ends.
   std::optional<Tally> next_;
   std::set<ChunkId> doubtful_;
   bool doubtful_left_out_ = false;

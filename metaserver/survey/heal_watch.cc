@@ -32,7 +32,8 @@ void HealWatch::Tick() {
   if (!std::exchange(was_busy_, busy) || !busy) return;
   if (done.chunks > 0) were_small_ = done.IsSmall();
   if (were_small_) return small_speed_.Add(static_cast<double>(done.chunks), seconds, kRememberedSeconds);
-  // Divide only by the disks of servers that repaired in the last minute, since a few new servers may get all the work.
+  // Compute the speed per disk from only the servers that ran a repair in the last minute, since a few new servers may
+  // get all the work.
   size_t disks = 0;
   for (const auto& [id, entry] : servers_.registry().all()) {
     const SteadyTime ran = std::max(scheduler_.LastRun(TransferKind::kCopyReplica, id),
@@ -68,7 +69,8 @@ void HealWatch::Fill(pb::Overview* out) const {
   if (--healing.servers < default_copies_) return heal.set_obstacle("too few other servers");
   if (free - largest->kept_space().free < healing.lost.bytes) return heal.set_obstacle("the others lack the room");
   healing.disks -= scheduler_.DisksOf(largest->id);
-  // A server shares chunks only with its neighbours in the placement rings, so only they would take part in the repair.
+  // Placement keeps a chunk's replicas on servers that are neighbours in a ring (Copysets). So only the lost server's
+  // neighbours would take part in the repair.
   if (const size_t rings = Copysets::RingsFor(healing.servers + 1)) {
     const size_t neighbours = std::min<size_t>(healing.servers, 2 * rings * (default_copies_ - 1));
     healing.disks = healing.disks * neighbours / healing.servers;

@@ -18,14 +18,15 @@ struct Losses {
   static constexpr size_t kNamed = 16;
   struct Files {
     uint64_t count = 0;
-    std::vector<ChunkUser> first;  // the first kNamed of the files
+    std::vector<ChunkUser> first;  // the first files found, at most kNamed
   };
   uint64_t chunks_short = 0, chunks_unavailable = 0, chunks_lost = 0;
   uint64_t coded_unavailable = 0, coded_lost = 0;  // how many of the unavailable and lost chunks are erasure-coded
   Files files_unavailable, files_lost;
   bool more_files = false;  // too many files were affected to remember, so the file counts are lower bounds
   bool complete = false;    // every chunk that may be affected has been examined
-  CopyCounts damage;        // add to counts that ignore damage, to account for damaged replicas and parts
+  // The correction for damaged replicas and parts, to be added to counts that assume none is damaged.
+  CopyCounts damage;
 };
 
 // Counts under-replicated, unavailable and lost chunks and their files, on a background thread. Starting from an
@@ -68,7 +69,8 @@ class LossScan : ChunkContext {
   ChunkMoments& moments_;
   Counter& read_;
   const Absences absences_;
-  const bool counted_;  // true if `absences_` matched the set of reachable servers when this scan was created
+  // True if the AbsentCount was up to date on which servers are reachable when this scan was created.
+  const bool counted_;
   std::optional<ClusterHealth> health_;
   ChunkMoment moment_;
   std::vector<ChunkId> listed_;  // chunks to examine; sorted by the first step
@@ -76,8 +78,9 @@ class LossScan : ChunkContext {
   size_t next_listed_ = 0;
   bool begun_ = false;
   const bool reads_work_;
-  Key next_work_;                           // the next repair record to scan; empty if none is left
-  std::vector<ChunkMoment::Place> places_;  // scan positions of the absent servers still to scan, by ascending id
+  Key next_work_;  // the next repair record to scan; empty if none is left
+  // A scan position for each absent server that is still to be scanned, by ascending id.
+  std::vector<ChunkMoment::Place> places_;
   // This step's unreadable chunks that are shared or whose file has no name. Their files must be looked up on the
   // namespace thread.
   std::vector<Unreadable> hidden_;

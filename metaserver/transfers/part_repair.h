@@ -61,13 +61,13 @@ class PartRepairer : ChunkContext {
     ChunkId chunk;
     bool is_move = false;
     pb::ReplicaRecord old;  // the part to replace; only its part number is set if the chunk lacks that part
-    BuildOrder order;       // order for the new part; if it names no server, there is nothing to build
+    BuildOrder order;       // how and where to build the new part; no server means nothing to build
     uint64_t bytes = 0;     // disk space that the new part needs
     int tolerance = 0;      // further failures that the chunk could survive when the rebuild was planned
     pb::BuildResponse built;
   };
 
-  // part_repair.cc
+  // Defined in part_repair.cc.
   Status PlanMove(View& view, const PartMove& move, Job* job);
   Status CheckReadable(ChunkId chunk, const pb::ChunkRecord& record) const;
   // Returns the chunk's list of parts as it would be with the job's new part in place of the old one.
@@ -81,8 +81,8 @@ class PartRepairer : ChunkContext {
   bool IsAnyBad(const std::vector<pb::ReplicaRecord>& parts) const;
   void NoteDamage(const Job& job, const std::vector<pb::ReplicaRecord>& parts);
 
-  // part_repair_rebuild.cc
-  // Parts to rebuild: missing or unusable ones first, then partly damaged ones.
+  // Defined in part_repair_rebuild.cc.
+  // Returns the parts to rebuild: first the missing or unreadable ones, then those with some corrupt blocks.
   std::vector<pb::ReplicaRecord> PartsInNeed(const pb::ChunkRecord& record) const;
   std::optional<ServerId> ChooseTarget(const View& view, ChunkId chunk, const pb::ChunkRecord& record,
                                        const pb::ReplicaRecord& old);
@@ -90,7 +90,7 @@ class PartRepairer : ChunkContext {
   void NoteRebuilt(const Job& job);
   void NoteUndecodable(const Job& job, const Error& why);
 
-  // part_repair_recheck.cc
+  // Defined in part_repair_recheck.cc.
   Task<Result<bool>> HasItsDigest(ChunkId chunk, uint32_t version, const pb::ReplicaRecord* part, bool table_only);
   // Returns the chunk's list of parts with the retired (replaced, but not deleted) part `instance` put back. Returns an
   // empty list if that would not improve the chunk.

@@ -35,7 +35,8 @@ Task<bool> PartRepairer::FindWrong(ChunkId chunk, const pb::ChunkRecord* record)
     if (part.digest() == 0 || damage_.IsBad(InstanceId(part.instance()))) continue;
     const Result<bool> right = co_await HasItsDigest(chunk, record->version(), &part, true);
     if (right && !*right) bad_.Add(chunk, InstanceId(part.instance()), UINT32_MAX);
-    // An error about the part itself counts as an answer, because the server reports such damage separately.
+    // An error about the part itself (rather than the connection) counts as an answer, since the server reports damaged
+    // parts to the metaserver anyway.
     all_answered &= right || IsReplicaError(right.error().code);
   }
   co_return all_answered;
@@ -47,7 +48,8 @@ Task<void> PartRepairer::FindRecovered(ChunkId chunk, const pb::ChunkRecord* rec
     const Result<bool> right = co_await HasItsDigest(chunk, record->version(), &part, false);
     const auto bad = damage_.bad.find(InstanceId(part.instance()));
     if (!right || !*right || bad == damage_.bad.end()) continue;
-    // If the part may be on a failed disk, mark it as damaged: it can be read for now, but will still be replaced.
+    // The part verifies again. But if it may be on a failed disk, only upgrade it from unusable to "damaged", which
+    // means that it may be read but must still be replaced.
     const ServerEntry* holder = servers_.registry().Find(bad->second.absent_on);
     if (holder && holder->sums.strands) bad->second.damaged = true;
     else bad_.Clear(bad->first);
@@ -91,7 +93,7 @@ Task<Status> PartRepairer::Recall(ChunkId chunk, InstanceId instance) {
   CO_TRY(co_await driver_.Execute(put_back));
   if (parts.empty()) co_return Status();
   Result<bool> right = co_await HasItsDigest(chunk, version, parts.data(), false);
-  // A part with some corrupt blocks is still useful, so check only its checksum table.
+  // If some blocks are corrupt, the part is still useful. Verify it again, this time by its checksum table alone.
   if (!right && right.error().code == ErrorCode::kCorrupt) {
     integrity = Integrity::kDamaged;
     right = co_await HasItsDigest(chunk, version, parts.data(), true);
