@@ -13,9 +13,8 @@ namespace shoal::meta {
 // transfer that wait for nothing except their servers: not kRepair, kSetCopies, moves or conversions. Namespace thread.
 class Turn {
  public:
-  // A Transfer::tolerance (failures that a chunk survives) that puts a copy behind the repairs of chunks that lack
-  // copies.
-  // repairs.
+  // A Transfer::tolerance (failures that a chunk survives) that queues a transfer behind the repairs of all chunks that
+  // lack copies.
   static constexpr int kLast = INT_MAX;
 
   Turn(TransferScheduler& scheduler, Background& background) : scheduler_(scheduler), background_(background) {}
