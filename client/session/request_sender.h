@@ -33,9 +33,9 @@ class RequestSender {
                 Unsynced& unsynced, ReleaseSender& releases, KeepAliveSender& keep_alive);
 
   // Sends `request` and returns the reply, retrying as needed. `caller` points to the request's Caller field; if it has
-  // none, pass null and kRead. `try_time` is the timeout of one attempt. `losses` is how often the client had lost its
-  // leases when the request was built (MetaLink::losses); after another loss, the request's claims about leases are
-  // corrected before it is sent.
+  // none, pass null and kRead. `try_time` is the timeout of one attempt. `losses` is the value of MetaLink::losses when
+  // the request was built. If the client has lost its leases since, what the request says about them is corrected
+  // before sending.
   Task<Result<Reply>> Send(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller, CallKind kind,
                            Duration try_time, uint64_t losses);
 
@@ -46,16 +46,18 @@ class RequestSender {
   Task<void> EarlyAnswered();
   bool HasEarly() const { return early_.LastBelow(early_.last() + 1) != 0; }
 
-  // Notes that a file lock was lost. The kUnderLock requests made so far will fail instead of being sent or resent.
+  // Notes that a file lock was lost. Pending requests that rely on a lock (kUnderLock) will fail instead of being sent
+  // or resent.
   void LoseLock() { ++lock_losses_; }
-  // Adds to an OPEN_SESSION the unanswered requests that open a file. OPEN_SESSION gives the metaserver the complete
-  // list of open files, but the client does not know the inodes of these yet.
+  // Lists in `request` this client's unanswered requests that open a file. OPEN_SESSION must tell the metaserver of all
+  // open files, and for these the client does not know the inode yet.
   void FillOpen(pb::OpenSessionRequest& request);
   // Starts a new session with `slots` request slots. The slots of the previous session become invalid.
   void NewSession(uint32_t slots);
   uint32_t slots() const { return slots_.count(); }
   SlowWaits& waits() { return waits_; }
-  // Wakes the requests that wait for a slot or for asynchronous requests. Call it after MetaLink::Close.
+  // Wakes all requests that are waiting for a free slot or for earlier asynchronous requests, so that they notice the
+  // shutdown. Call it after MetaLink::Close.
   void Close();
 
   // ---- taking over from the mount's previous process; see session_journal.cc ----

@@ -13,7 +13,7 @@ namespace shoal::client {
 // which waits if no slot is free.
 class RequestSlots {
  public:
-  // One use of a request slot.
+  // A slot as assigned to one request. The metaserver recognizes a retry by the same `number` and `sequence`.
   struct Slot {
     uint32_t number = 0;
     uint64_t sequence = 0;
@@ -34,8 +34,8 @@ class RequestSlots {
   uint32_t count() const { return count_; }
   size_t free() const { return free_.size(); }
 
-  // Returns how many slots are reserved for requests that flush written data, since all other requests may be waiting
-  // for those.
+  // Returns how many slots are reserved for the requests that flush written data. Without a reserve, requests that wait
+  // for a flush could occupy all slots.
   size_t ForWritingOut() const { return std::min<size_t>(kForWritingOut, count_ / 4); }
   // Returns whether another asynchronous request would leave enough slots for synchronous ones.
   bool HasRoomForEarly() const { return free() > std::max<size_t>(kNotForEarly, count_ / 4); }
@@ -52,7 +52,7 @@ class RequestSlots {
     std::erase_if(free_, [number](const Slot& slot) { return slot.number == number; });
     return {number, sequence, epoch_};
   }
-  // Makes the free slot `number` the last one that Take will choose.
+  // Makes the free slot `number` the last that Take will choose. For slots that the metaserver reports as still busy.
   void Avoid(uint32_t number) {
     const auto slot = std::ranges::find(free_, number, &Slot::number);
     if (slot != free_.end()) std::rotate(free_.begin(), slot, slot + 1);

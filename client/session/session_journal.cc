@@ -72,7 +72,8 @@ void Session::Inherit(JournalEntry entry) {
 Status Session::InheritEarly(JournalEntry entry) {
   RequestSender::InheritedCall call = ParseEarly(entry);
   if (!call.request) {
-    options_.journal->Detach();  // so that destroying the entries does not erase their records
+    // Keep the journal intact: once it is detached, destroying a JournalEntry no longer erases its record.
+    options_.journal->Detach();
     return Fail(ErrorCode::kNotSupported, "the mount's journal has an unknown request: mount again");
   }
   requests_.Inherit(std::move(call), std::move(entry));

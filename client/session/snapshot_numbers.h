@@ -25,9 +25,9 @@ class SnapshotNumbers {
   // A snapshot, as reached through one particular `.snapshots` directory.
   struct View {
     uint64_t snapshot = 0;  // the snapshot's id; 0: the live tree; SnapshotInode::kList: `.snapshots` itself
-    // The directory that contains that `.snapshots`, if known. The kernel allows a directory only one parent, so a
-    // directory in a snapshot gets a different inode number for each `entry` through which it is reached. A file gets
-    // one number per snapshot, so all paths to it share cached pages.
+    // The parent of the `.snapshots` directory through which the snapshot was reached, if known. The kernel allows a
+    // directory only one parent, so a directory in a snapshot gets a different inode number for each `entry`. A file
+    // gets one number per snapshot, so all paths to it share cached pages.
     InodeId entry;
     bool operator==(const View&) const = default;
   };
@@ -83,7 +83,8 @@ class SnapshotNumbers {
     uint64_t first = 0, end = 0;
     uint64_t size() const { return end - std::min(first, end); }
   };
-  static constexpr size_t kMaxPrefixes = 4'000'000;  // each takes about 60 bytes of memory
+  // Limit on the assigned prefixes (upper halves of inode numbers), each of which takes about 60 bytes of memory.
+  static constexpr size_t kMaxPrefixes = 4'000'000;
   struct Meaning {
     View view;
     uint32_t high = 0;
@@ -91,8 +92,8 @@ class SnapshotNumbers {
   };
 
   const Meaning* Find(InodeId number) const;
-  // Returns the prefix (upper 32 bits of an inode number) in the range `among` that is assigned to `meaning`, or else
-  // the free prefix that it would get.
+  // Returns the prefix (upper 32 bits of an inode number) in the range `among` that stands for `meaning`: a snapshot
+  // and the upper bits of real inode numbers. If none is assigned yet, returns the free prefix to assign.
   uint64_t Probe(Prefixes among, const Meaning& meaning) const;
   static Status CheckMethod(pb::Method method, View view);
   uint64_t Hide(InodeId number, View* view) const;
@@ -100,8 +101,10 @@ class SnapshotNumbers {
   void ShowEntries(View view, pb::ReadDirResponse* response);
 
   Prefixes small_{1 << 20, 1 << 21};
-  Prefixes large_{0x4000'0000, 0x8000'0000};        // ends at 2^31, because Java's longs are signed
-  std::unordered_map<uint32_t, Meaning> meanings_;  // by prefix
+  // These prefixes (upper halves of inode numbers) stay below 2^31, so that the numbers fit Java's signed longs.
+  Prefixes large_{0x4000'0000, 0x8000'0000};
+  // Maps each assigned prefix (upper half of an inode number) to the snapshot and real upper half that it stands for.
+  std::unordered_map<uint32_t, Meaning> meanings_;
   Journal* journal_ = nullptr;
   std::vector<JournalEntry> records_;
 };

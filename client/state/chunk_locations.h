@@ -19,8 +19,8 @@ struct ReplicaPlace {
   InstanceId instance;
   std::string address;  // empty if the server is not known to be alive
   bool live = false;
-  // The metaserver's proof that `address` is a chunkserver's. A client with a restricted key must present it to have
-  // another chunkserver copy from this replica.
+  // A token from the metaserver that certifies `address` as a chunkserver's. A client whose key has limited rights must
+  // present it to make another chunkserver copy from this replica.
   std::string proof;
   uint32_t part = 0;
 };
@@ -36,12 +36,15 @@ struct Location {
   ChunkId chunk;  // null for a hole
   ChunkVersion version;
   bool written = false;                // if false, the chunk reads as zeros
-  uint64_t lease = 0;                  // fencing token of this client's write grant; 0 if it has none
+  uint64_t lease = 0;                  // fencing token of this client's permission to write the chunk; 0 if it has none
   std::optional<uint32_t> blocks = 0;  // the metaserver's count of blocks with data; unset if unknown
   std::vector<ReplicaPlace> replicas;
-  std::shared_ptr<const CodedPlaces> coded;  // set if erasure-coded; then there are no replicas or grant
-  bool unleased = false;                     // fetched without a lease on the file, so no recall will invalidate it
-  // Capabilities to read and to write the chunk, which chunkservers demand from a client with a restricted key.
+  // Set if the chunk is erasure-coded. It then has no `replicas`, and no permission to write (`lease` is 0).
+  std::shared_ptr<const CodedPlaces> coded;
+  // Fetched while the client had no lease on the file, so the metaserver won't tell it when this becomes outdated.
+  bool unleased = false;
+  // Tokens that authorize reading (`pass`) and writing (`write_pass`) the chunk. Chunkservers demand them from a client
+  // whose key has limited rights.
   std::string pass, write_pass;
 };
 using LocationPtr = std::shared_ptr<const Location>;
@@ -69,8 +72,8 @@ class ChunkLocations {
   // Returns whether Put has stored a reply of the metaserver since construction.
   bool refreshed() const { return refreshed_; }
 
-  // Stores the metaserver's reply about one chunk, and returns the cached location, which may keep an earlier write
-  // grant.
+  // Caches the metaserver's reply about one chunk, and returns the cached location. That may keep an earlier permission
+  // to write the chunk, even if the reply does not mention it.
   LocationPtr Put(uint64_t index, std::shared_ptr<Location> told);
   // These record as holes the chunks that the metaserver's reply did not mention. SetHoles overwrites the entries in
   // its range, except those that this client has permission to write. FillHoles only adds the missing entries below
@@ -82,7 +85,7 @@ class ChunkLocations {
   // Records the chunk's number of blocks with data, as just reported to the metaserver.
   void CountBlocks(uint64_t index, ChunkId chunk, uint32_t blocks);
 
-  // Stores `location` without its write grant, so that the next write asks the metaserver for a new one.
+  // Caches `location` without the permission to write the chunk, so that the next write asks the metaserver again.
   void DropGrant(uint64_t index, const Location& location) { chunks_[index] = WithoutGrant(location); }
   void DropGrants();
   // These remove cached locations, which are fetched again when needed. Forget removes one chunk, or chunks `first` to
@@ -96,7 +99,7 @@ class ChunkLocations {
   Locations Take() { return std::move(chunks_); }
 
  private:
-  static constexpr size_t kMaxKnown = 16384;  // chunks, which is 1 TiB of data
+  static constexpr size_t kMaxKnown = 16384;  // cached chunk locations (1 TiB of data) above which Trim removes some
   Locations chunks_;
   bool refreshed_ = false;
 };

@@ -33,30 +33,34 @@ struct WriteOp {
   uint64_t seq = 0;       // order of creation, across all chunks of this client
   uint64_t write_id = 0;  // the same in every retry
   pb::WriteKind kind = pb::WRITE_DATA;
-  std::vector<std::pair<uint32_t, uint32_t>> segments;  // offset, length
+  std::vector<std::pair<uint32_t, uint32_t>> segments;  // the ranges to write: offset in the chunk, length
   Payload payload;
   std::vector<uint64_t> checksums;
   std::optional<CopySource> source;  // set for a server-side copy, which has no payload
   size_t bytes = 0;                  // bytes charged to the client's write buffer limit
-  uint32_t begin = 0;                // [begin, end) in the chunk spans all segments
+  uint32_t begin = 0;                // [begin, end) is a range of the chunk that contains all `segments`
   uint32_t end = 0;
   bool sync = false;
-  bool sent = false;             // an answer is awaited
+  bool sent = false;             // the request is in flight
   bool tried = false;            // sent at least once
   bool done = false;             // applied by all replicas, unless `refused`
-  bool refused = false;          // a copy that was not applied, because its source has changed
-  bool awaited = false;          // the caller is still waiting, so only it is told of a failure
+  bool refused = false;          // a server-side copy that was given up, as no source replica could supply the bytes
+  bool awaited = false;          // a caller waits for this write and gets its error, which is not recorded on the file
   bool of_record = false;        // part of an atomic append (Writer::Append); implies `awaited`
   std::optional<Error> failure;  // why an `awaited` write was abandoned
-  ChunkVersion failed_at;        // version of the last failed attempt, which some replicas may have applied
-  // The last chunk version at which this write failed on corrupt data, and at how many versions it has failed so.
+  // The chunk's version at the last failed attempt. Some replicas may have applied that attempt.
+  ChunkVersion failed_at;
+  // `corrupt_at` is the last chunk version at which this write failed with kCorrupt. `corrupt_versions` counts such
+  // versions, so that the client gives up if recoveries don't repair the chunk.
   ChunkVersion corrupt_at;
   int corrupt_versions = 0;
   Duration waited{};      // the timeout of the last attempt if that expired; otherwise 0
   int timeouts = 0;       // attempts that timed out; each lengthens the next timeout
   SteadyTime deadline{};  // when to give up; set at the first attempt
-  TxnId seen;             // the latest metaserver transaction that the client knew of at sending
-  WriteLog log;           // journal records, freed when this and all earlier writes are done
+  // The latest metaserver transaction that the client knew of when it sent this write. It dates the write, to tell
+  // whether a power cut came after it.
+  TxnId seen;
+  WriteLog log;  // this write's records in the crash journal, freed when it and all earlier writes are done
 
   // Returns true while a worker thread is still computing the payload's checksums.
   bool LacksChecksums() const { return checksums.empty() && !payload.empty(); }
@@ -106,7 +110,7 @@ class SyncProgress {
   // chunk no longer exists.
   void Sync(uint64_t applied, ChunkVersion version);
   bool AllSynced() const { return synced_ == applied_; }
-  // Returns whether all writes are synced, and none can have been lost in a power cut before its sync.
+  // Returns whether all writes are synced, and none remains to be checked for loss in an earlier power cut.
   bool IsDurable() const { return AllSynced() && !unstable_; }
 
   // Returns the checksums of the writes that are not known to be durable, or null if there are none.
@@ -124,7 +128,8 @@ class SyncProgress {
 
   uint64_t applied_ = 0;
   uint64_t synced_ = 0;
-  // The chunk version that was written last, and the highest write numbers applied at it without and with a sync.
+  // `version_` is the chunk version of the last write. Replicas number the writes at each version: `plain_number_` is
+  // the highest number of a write without the sync flag, and `sync_number_` the highest of a write with it.
   ChunkVersion version_;
   uint64_t plain_number_ = 0;
   uint64_t sync_number_ = 0;
@@ -137,7 +142,7 @@ struct ChunkWriter {
   explicit ChunkWriter(uint64_t i) : index(i) {}
   const uint64_t index;
   Gather gather;
-  WriteLog log;                  // journal records of the writes since `gather` was last empty
+  WriteLog log;                  // the crash journal's records of the writes buffered in `gather`
   SteadyTime oldest{};           // when the oldest byte in `gather` was buffered
   std::deque<WriteOpPtr> queue;  // oldest first; finished requests are removed from the front
   size_t in_flight = 0;
@@ -147,13 +152,14 @@ struct ChunkWriter {
   bool running = false;  // whether the coroutine that sends the queue is running
   SendFailures failures;
   SyncProgress disks;
-  // Set if writes of the mount's previous process to this chunk and version may still arrive, or may have reached only
-  // some replicas. Locator::Fence shuts such writes out.
+  // Set after this process has taken over the mount, if the previous process's writes to this chunk and version may
+  // still arrive, or may have reached only some replicas. Locator::Fence makes the replicas reject late ones.
   std::optional<std::pair<ChunkId, ChunkVersion>> unfenced;
 
   bool IsIdle() const { return gather.empty() && queue.empty(); }
-  // Switches to connection `best` if no request is in flight. Returns false if the caller must first wait for the
-  // requests in flight on another connection. Small requests, for which `best` is 0, use the current one.
+  // Chooses the connection (`lane`) for the next request: `best`, if no request is in flight. Returns false if the
+  // caller must first wait for the requests in flight on another connection. `best` is 0 for a small request, which can
+  // use the current connection.
   bool TakeLane(size_t best) {
     if (in_flight == 0) lane = best;
     return best == lane || best == 0;
@@ -169,7 +175,7 @@ struct ChunkWriter {
   }
   // Returns whether a buffered or queued write may overlap [begin, end) of the chunk.
   bool Overlaps(uint32_t begin, uint32_t end) const;
-  size_t bytes() const;          // buffered or queued
+  size_t bytes() const;          // number of bytes in buffered and queued writes
   uint32_t blocks() const;       // blocks that pending writes touch; a block may be counted twice
   uint64_t written_end() const;  // file offset just past the last pending byte; 0 if there is none
 };
@@ -195,7 +201,7 @@ class ChunkWriters {
   bool HasUnstable() const {
     return std::ranges::any_of(writers_, [](const auto& entry) { return entry.second->disks.unstable() != nullptr; });
   }
-  size_t bytes() const;          // buffered or queued, in all chunks
+  size_t bytes() const;          // number of bytes in buffered and queued writes, over all chunks
   uint64_t written_end() const;  // file offset just past the last pending byte; 0 if there is none
   // Forgets the checksums of unsynced writes in [begin, end) of the file, after that range was truncated or discarded.
   void ForgetUnstable(uint64_t begin, uint64_t end);

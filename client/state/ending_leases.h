@@ -37,7 +37,8 @@ class EndingLeases {
   // Records that the current recall will also invalidate what the kernel caches under an earlier, lost lease of the
   // inode. If the client reconnects before it has answered the recall, it still lists that lease as held.
   void RecallOutdated(InodeId inode);
-  // Applies a step of a recall to the inode's lease. `event` is one of kWriteBack to kAnswer.
+  // Records the progress of a recall of the inode's lease. `event` is kWriteBack, kStopReads, kResumeReads,
+  // kWrittenBack or kAnswer.
   void Advance(InodeId inode, LeaseEvent event);
 
   // ---- a loss ----
@@ -53,8 +54,12 @@ class EndingLeases {
  private:
   struct Entry {
     LeaseState state = LeaseState::kLost;
-    LeaseMode recalled = LeaseMode::kNone;  // mode to list as held on reconnecting, until the recall is answered
-    LeaseMode lost = LeaseMode::kNone;      // mode of a lost lease, to list as held even after a recall is answered
+    // Mode of the lease being recalled. If the client reconnects before it has answered the recall, it tells the
+    // metaserver that it still holds the lease in this mode.
+    LeaseMode recalled = LeaseMode::kNone;
+    // Mode of a lease that the client has stopped trusting. When it reconnects, it tells the metaserver that it still
+    // holds the lease in this mode.
+    LeaseMode lost = LeaseMode::kNone;
   };
   // Applies `event` to `entry`. Returns whether the lease has fully ended, so that the entry should be erased.
   static bool Apply(Entry& entry, LeaseEvent event);

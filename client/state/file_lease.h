@@ -49,17 +49,17 @@ class FileLease {
   // What the client does with mapped pages that the kernel writes back during a lease recall.
   enum class Pages {
     kWritten,  // write the whole pages
-    kHeld,     // set them aside in InodeState::held, so that MappedStores writes only the changed bytes
-    kDelayed,  // make them wait for the next exclusive lease
+    kHeld,     // keep the pages in InodeState::held, so that MappedStores can write only the changed bytes
+    kDelayed,  // delay writing the pages until the client has the exclusive lease again
   };
   void TreatPages(Pages pages) { pages_ = pages; }
   bool HoldsPages() const { return pages_ == Pages::kHeld; }
   bool DelaysPages() const { return pages_ == Pages::kDelayed; }
-  // Stops setting written-back pages aside (Pages::kHeld): later ones are written whole.
+  // Stops keeping back the mmap pages that the kernel writes during a lease recall. Later pages are written whole.
   void EndHolding() { pages_ = HoldsPages() ? Pages::kWritten : pages_; }
-  // Call this when an mmap page is kept back during a lease recall, so that only its changed bytes get written. After a
-  // crash, the mount's next process would write the whole page. So until the recall ends, the crash journal holds the
-  // file's change counter, which makes that write fail if the file has changed.
+  // Call this when the client keeps an mmap page back during a lease recall, in order to write only its changed bytes.
+  // If this process crashed, its successor would write the whole page, over other clients' changes. So until the recall
+  // ends, the crash journal holds the file's change counter, which makes that write fail if the file has changed.
   void GuardSuccessor(const Attr& file);
 
   // ---- loss ----
@@ -76,7 +76,8 @@ class FileLease {
   template <typename Write>
   void SetExpected(Write& write) const {
     write.set_expected_change(expected_change());
-    // Data from a lost lease may overwrite old bytes even if the client now has only an append lease, so say so.
+    // A nonzero counter means that the data dates from a lost lease. It may overwrite existing bytes even if the
+    // client's current lease is only for appending, so tell the metaserver.
     if (expected_change() != 0) write.set_overwrites(true);
     write.set_expected_foreign_change(IsDiscarding() || expected_change() == 0 ? 0 : expected_foreign_);
   }
@@ -119,18 +120,19 @@ class FileLease {
   void UnguardSuccessor();
 
   Pages pages_ = Pages::kWritten;
-  // True if expected_change_ was set only for a process that takes over after a crash; this process then ignores it.
+  // True if expected_change_ was set only so that the crash journal passes it to the process that takes over the mount
+  // after a crash. This process then does not send it with its writes.
   bool for_successor_ = false;
   uint64_t epoch_ = 0;
   uint64_t reads_answered_ = 0, kept_below_ = 0;
-  // Change counter that the file must still have for buffered data to be stored; 0: no check.
+  // The change counter that the file must still have, or the metaserver refuses the buffered writes; 0: no check.
   Journaled<uint64_t> expected_change_;
   // The file's change counter when its lease was lost, or 0. Dirty mapped pages from that lease may be written back
   // only if no other client has changed the file since.
   Journaled<uint64_t> pages_change_;
   int drops_ = 0;  // Number of invalidations of the kernel's pages that are under way.
-  // The counter of the last change by another client (Attr::foreign_change), as it was when expected_change_ and
-  // pages_change_, respectively, were recorded.
+  // Values of Attr::foreign_change, the change counter of the file's last change by another client. `expected_foreign_`
+  // was recorded together with expected_change_, and `pages_foreign_` together with pages_change_.
   uint64_t expected_foreign_ = 0, pages_foreign_ = 0;
   Journaled<bool> pages_void_;
   Journaled<int> discards_;

@@ -20,8 +20,8 @@ class FreeSpace {
     plenty_ = plenty;
     hears_changes_ = true;
   }
-  // Stores whether there is enough free space to buffer writes, from the reply to an open. Older metaservers report it
-  // only there. Ignored once Hear has delivered a direct notification, since the reply may be older than that.
+  // Stores whether there is enough free space to buffer writes, as the reply to an open reports it. Older metaservers
+  // report it only there. Does nothing once the metaserver has sent a notification (Hear), which may be more recent.
   void HearOnOpen(bool plenty) {
     if (!hears_changes_) plenty_ = plenty;
   }

@@ -20,13 +20,18 @@ namespace shoal::client {
 // LeaseBook tracks the leases that are held or suspended, and EndingLeases tracks the others. An inode can be in both:
 // a recall may leave the client a shared lease, and the client may get a new lease while it still claims a lost one.
 enum class LeaseState : uint8_t {
-  kLost,            // no lease: it was lost, returned or never granted
-  kHeld,            // the client answers from its caches
-  kSuspended,       // the client keeps cached pages and names, but must ask the metaserver for attributes
-  kAsked,           // the client has yet to answer a recall, and is not writing the file back at the moment
-  kRecalling,       // the client flushes the file and invalidates the kernel's pages, which may wait for reads
-  kDraining,        // as kRecalling, but reads wait, normally because the last invalidation is done
-  kLostButClaimed,  // the metaserver went silent but may still honour the lease; listed as held on reconnecting
+  kLost,       // no lease: it was lost, returned or never granted
+  kHeld,       // the lease is valid, so the client answers from its caches
+  kSuspended,  // the client keeps cached pages and names, but must ask the metaserver for attributes
+  kAsked,      // recalled and not yet returned; the client has not begun, or has finished, flushing the file
+  // Recalled: the client flushes the file and invalidates the kernel's pages. Reads are still answered, because the
+  // invalidation may wait for them.
+  kRecalling,
+  // Recalled, and the client is still flushing, but new reads wait so that they don't refill the kernel's cache.
+  kDraining,
+  // The client has stopped trusting the lease because the metaserver went silent. The metaserver may still honour it,
+  // so the client lists it as held when it reconnects.
+  kLostButClaimed,
 };
 
 enum class LeaseEvent : uint8_t {
@@ -34,11 +39,11 @@ enum class LeaseEvent : uint8_t {
   kSuspend,
   kRecall,       // the metaserver asks for the lease back
   kWriteBack,    // the client begins to flush the file and to invalidate the kernel's pages
-  kStopReads,    // no further invalidation will follow, so the kernel must not cache new reads
-  kResumeReads,  // another invalidation will follow, so reads may be answered again
+  kStopReads,    // the recall won't invalidate the kernel's pages again, so new reads must wait
+  kResumeReads,  // the recall will invalidate the kernel's pages again, so reads may be answered until then
   kWrittenBack,
   kAnswer,   // the client answers the recall
-  kSilence,  // the metaserver has not answered for as long as the client may trust its leases
+  kSilence,  // the metaserver has been silent for so long that the client can't trust its leases
   kVoid,     // the lease no longer matters: the session has ended, or nothing is cached under it any more
 };
 
@@ -53,13 +58,14 @@ constexpr std::optional<LeaseState> Next(LeaseState state, LeaseEvent event) {
   switch (event) {
     case kGrant: return only_if(held || state == kLost, kHeld);
     case kSuspend: return only_if(held, kSuspended);
-    case kRecall: return only_if(!in_recall, kAsked);  // a restarted metaserver may ask for a lease that is lost
+    // Allowed even in kLost, since a restarted metaserver may recall a lease that the client no longer has.
+    case kRecall: return only_if(!in_recall, kAsked);
     case kWriteBack: return only_if(state == kAsked, kRecalling);
     case kStopReads: return only_if(writes_back, kDraining);
     case kResumeReads: return only_if(writes_back, kRecalling);
     case kWrittenBack: return only_if(writes_back, kAsked);
     case kAnswer: return only_if(state == kAsked, kLost);
-    // A recall runs to its end whatever happens to the session.
+    // Losing contact or the session does not interrupt a recall in progress, so these two events then keep the state.
     case kSilence: return in_recall ? state : kLostButClaimed;
     case kVoid: return in_recall ? state : kLost;
   }

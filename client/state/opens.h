@@ -59,7 +59,8 @@ class Opens {
  private:
   int count_ = 0;
   std::vector<Cred> unreported_;
-  std::map<uint64_t, bool> reports_;  // reports in flight: id -> whether it is ordered
+  // Unanswered requests that report an open: id -> whether the metaserver executes it before later requests.
+  std::map<uint64_t, bool> reports_;
   int unordered_ = 0;
   uint64_t next_report_ = 1;
 };

@@ -10,7 +10,7 @@
 namespace shoal::client {
 namespace {
 
-// How long a process counts as active after a write. It is kept short because process ids are reused.
+// For this long after a process writes, its removals may count as its own cleanup. Short, as process ids are reused.
 constexpr int64_t kActivityKeptNs = 10'000'000'000;
 constexpr size_t kMostRemembered = 256, kMostThreads = 4096;
 constexpr uint32_t kMostRedirections = 2;

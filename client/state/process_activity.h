@@ -11,17 +11,20 @@
 namespace shoal::client {
 
 // Remembers what each process has recently written, created and listed. A summary (pb::Remover) is sent with each
-// removal and stored in the trash, where it tells a program's cleanup from an `rm -r`. In a mount, Cred::process
-// identifies the calling thread; a library counts as one process. Times are by the metaserver's clock. Owner: Core.
+// removal and stored in the trash, so that undelete can tell a program that removes its own temporary files from an `rm
+// -r`. In a mount, Cred::process identifies the calling thread; a library counts as one process. Times are by the
+// metaserver's clock. Owner: Core.
 class ProcessActivity {
  public:
   ProcessActivity();
 
-  // Records that the process created a file, with the open(2) `flags`. A file opened only for output is not taken as a
-  // sign that the process's later removals are its own cleanup, since a shell redirects output before it execs `rm`.
+  // Records that the process created a file with the open(2) `flags`. A process that writes files is usually taken to
+  // be cleaning up when it removes others. Output redirections don't count as such writing, since a shell opens them
+  // before it execs `rm`.
   void Creates(const Cred& cred, int64_t now_ns, int flags, InodeId parent, std::string_view name);
-  // Records that the process created a directory, link or socket, which programs also use as locks. Its removal of that
-  // name then counts as its own cleanup, but its removals of other names do not.
+  // Records that the process created a directory, link or socket, which programs also use as locks. If the process
+  // removes this name later, that counts as its own cleanup. Unlike Creates, this does not affect how its removals of
+  // other names are judged.
   void Names(const Cred& cred, int64_t now_ns, InodeId parent, std::string_view name);
   void Opens(const Cred& cred, int64_t now_ns, int flags);
   void Locks(const Cred& cred, int64_t now_ns);  // records that the process took an exclusive lock
@@ -36,8 +39,8 @@ class ProcessActivity {
     int64_t since_ns = 0, last_ns = 0;
     bool only_output = true;
     uint32_t step = 0;
-    std::deque<InodeId> listed;  // the latest directories that it has listed since it last wrote
-    std::deque<uint64_t> made;   // hashes of the latest names that it has created
+    std::deque<InodeId> listed;  // the directories that the process has listed most recently, since its last write
+    std::deque<uint64_t> made;   // hashes of the names that the process has created most recently
   };
 
   uint32_t ProcessFor(const Cred& cred);

@@ -11,8 +11,8 @@ QuotaCredit::Target QuotaCredit::Target::OfNewIn(const Attr& directory, const Cr
   return {directory.inode, made.uid, made.gid};
 }
 
-// Returns the key in credit_ of the reserved quota to spend on `target`. A reserve for the target's user and group is
-// preferred: once the metaserver reserves per owner, it no longer refills the reserve for the quota as a whole.
+// Returns the key in credit_ of the reservation to spend on `target`: the one for the target's user and group if it
+// exists, else the one for the whole quota. Once the metaserver reserves per owner, it no longer refills the latter.
 QuotaCredit::Purse QuotaCredit::PurseFor(uint64_t quota, Target target) const {
   const Purse own{quota, std::pair(target.uid, target.gid)};
   return credit_.contains(own) ? own : Purse{quota};
@@ -59,7 +59,8 @@ Task<Status> QuotaCredit::Ask(Cred cred, Target target, Amount amount, bool opti
   if (leases_.HeldSince(inode, since)) leases_.LearnQuota(inode, given.quota(), since);
   if (given.quota() == 0 || connections != connections_ || given.epoch() < epoch_) co_return Status();
   const Purse own{given.quota(), std::pair(target.uid, target.gid)};
-  if (!given.for_owner()) credit_.erase(own);  // the per-user and per-group limits may have been removed
+  // If the metaserver no longer reserves per owner, drop this owner's reservation, which PurseFor would prefer.
+  if (!given.for_owner()) credit_.erase(own);
   Amount& left = credit_[given.for_owner() ? own : Purse{given.quota()}];
   left.bytes += given.bytes();
   left.files += given.files();
@@ -74,7 +75,7 @@ Task<void> QuotaCredit::AskAhead(Cred cred, Target target) {
 }
 
 void QuotaCredit::Recalled(uint64_t epoch, bool quotas_changed) {
-  // Set only if quotas have changed: other recalls may just ask for a flush, and don't prove that quotas exist.
+  // recalled_ makes this client assume that quotas exist. So don't set it for a recall that only asks for a flush.
   recalled_ |= quotas_changed;
   epoch_ = std::max(epoch_, epoch);
   credit_.clear();

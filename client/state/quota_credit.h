@@ -40,8 +40,8 @@ class QuotaCredit {
   // Asks the metaserver to reserve at least `amount` of the target's quota for this client. Other operations may spend
   // it first, so call Covers or Spend again afterwards. Errors: kQuota, and the metaserver's.
   Task<Status> Ask(Cred cred, Target target, Amount amount, bool optional = false);
-  // Asks the metaserver in advance to reserve quota for creating inodes in the directory `target`. It does so only if
-  // it need not take back other reservations. Does nothing while an earlier AskAhead is in flight.
+  // Asks the metaserver in advance to reserve quota for creating inodes in the directory `target`. The metaserver
+  // agrees only if it need not take back other reservations. Does nothing while an earlier AskAhead is in flight.
   Task<void> AskAhead(Cred cred, Target target);
 
   void Recalled(uint64_t epoch, bool quotas_changed);

@@ -182,8 +182,8 @@ void Uncommitted::Inherit(JournalEntry entry, SteadyTime now) {
   sent_records_[record.index] = std::move(entry);
 }
 
-// Copies the state of chunk `index` to the crash journal. Flags are never cleared in a record, since reporting one to
-// the metaserver twice is harmless.
+// Copies the state of chunk `index` to the crash journal. The record's flags are only set, never cleared: at worst, the
+// metaserver is told of a flag again after a crash, which is harmless.
 void Uncommitted::RecordSent(uint64_t index) {
   if (!journal_) return;
   const SentChunk& sent = sent_[index];

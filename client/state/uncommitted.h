@@ -18,15 +18,15 @@ namespace shoal::client {
 // Summarizes the writes sent to one chunk that have not been committed to the metaserver yet.
 struct SentChunk {
   ChunkId chunk;
-  uint64_t changes = 0;  // counts updates of this struct, to detect those during a commit
+  uint64_t changes = 0;  // rises with each update of this struct, so that a commit can tell if it was updated meanwhile
   bool applied = false;  // the chunkservers have applied at least one write
-  bool first = false;    // one of these writes was the chunk's first data
+  bool first = false;    // the chunk held no data before these writes
   bool torn = false;     // an abandoned write may have left bytes beyond the end of the file
   // The number of blocks with data, as the first replica of the write chain reported it for its latest write. Unset if
   // it has reported none.
   std::optional<uint32_t> blocks;
   std::pair<uint32_t, uint64_t> counted;  // chunk version and write number that `blocks` is from
-  bool under_way = false;                 // in a Commit: some writes were still unanswered when it began
+  bool under_way = false;  // only in a Commit's copy: writes to the chunk were unanswered when the commit began
 };
 
 // Holds the changes that write(2) has made to a file's size, times and set-id bits, which this client shows at once.
@@ -41,7 +41,8 @@ class Uncommitted {
   void Attach(Journal* journal, FileRecord& record);
   void Inherit(JournalEntry entry, SteadyTime now);
   // Records in the crash journal that a write to chunk `index` at `version` is about to be sent. Call it after Send.
-  // `repeatable` says that the journal has all data needed to repeat the write.
+  // Unless the write is `repeatable` from the journal's data, the record also says that a crash may leave stray bytes
+  // beyond the end of the file.
   void RecordUnsettled(uint64_t index, ChunkVersion version, bool repeatable);
   void RecordSettled(uint64_t index);
 
@@ -59,15 +60,15 @@ class Uncommitted {
     return std::ranges::any_of(editors_, [uid](uint32_t editor) { return editor != uid; });
   }
   const std::vector<uint32_t>& editors() const { return editors_; }
-  // Replaces the mtime of uncommitted writes, if there is one, when the application sets the time explicitly after
-  // writing.
+  // Call this when the application sets the file's mtime. If uncommitted writes have an mtime pending, replaces it, so
+  // that their commit does not undo the application's change.
   void SetMtime(int64_t mtime_ns);
   // Makes the next commit clear the set-id bits, because `writer` lacks CAP_FSETID. `gid` is the file's group: a write
   // by one of its members may keep the set-group-id bit.
   void KillSetIds(const Cred& writer, uint32_t gid);
   uint64_t end() const { return end_; }
-  // Lowers the pending file size to `end`, but not below the applied data, after a write was refused and its caller got
-  // the error. Requires that no commit is in flight.
+  // Lowers the uncommitted file size to `end` after a write was refused and its caller got the error. The size still
+  // includes all data that the chunkservers have applied. Requires that no commit is in flight.
   void TakeBack(uint64_t end) { end_ = std::max(end, applied_end_); }
   bool HasMtime() const { return mtime_ns_ != 0; }
   // Updates `attr`, which came from the metaserver, with the uncommitted size, times and mode.
@@ -87,13 +88,13 @@ class Uncommitted {
 
   // ---- applied by the chunkservers, to be committed ----
   void Apply(SteadyTime now);
-  // Records that the chunkservers have applied data or an extension up to file offset `end`, which is now due for a
-  // commit.
+  // Records that the chunkservers have applied writes up to file offset `end`, so that the next commit raises the
+  // file's size to at least that.
   void Apply(uint64_t end, SteadyTime now);
-  // Records that the chunkservers have applied a write to this chunk. `first` says that it was the chunk's first data.
+  // Records that the chunkservers have applied a write to this chunk. `first` says that the chunk held no data before.
   void Arrive(uint64_t index, ChunkId chunk, bool first);
-  // Records the chunk's number of blocks with data, from the reply to write `number` at `version`, unless a later write
-  // has already reported one.
+  // Records how many of the chunk's blocks hold data, as the reply to write `number` at chunk `version` reported it.
+  // Does nothing if the reply to a later write has already reported a count.
   void CountBlocks(uint64_t index, ChunkVersion version, uint64_t number, uint32_t blocks);
   const std::map<uint64_t, SentChunk>& sent() const { return sent_; }
   bool HasFirst(uint64_t index, ChunkId chunk) const;
@@ -113,11 +114,11 @@ class Uncommitted {
     std::map<uint64_t, SentChunk> chunks;  // keyed by the chunk's index in the file
   };
   Commit Begin();
-  // Finishes a commit, and forgets what it covered. `idle` says that no other write is pending. If one is, the pending
-  // mtime is kept for that write's commit.
+  // Finishes a commit, and forgets the changes that it has reported to the metaserver. `idle` says that no other write
+  // is pending; otherwise the mtime is kept for the next commit.
   void End(const Commit& commit, bool idle);
-  // Call this after `commit` has failed. Makes the next commit tell the metaserver again which of its chunks may have
-  // stray bytes beyond the end of the file.
+  // Call this after `commit` has failed. If it reported chunks that may have stray bytes beyond the end of the file,
+  // makes the next commit report those chunks again.
   void TellTornAgain(const Commit& commit, SteadyTime now);
   // Returns whether a commit is in flight, or an atomic append, which ends with a commit.
   bool IsUnderWay() const { return under_way_; }
@@ -150,7 +151,8 @@ class Uncommitted {
   bool under_way_ = false;
 
   Journal* journal_ = nullptr;
-  FileRecord* record_ = nullptr;  // in the crash journal; keeps a commit's values until the commit ends
+  // This state's copy in the crash journal. It keeps the values of a commit in flight until that commit ends.
+  FileRecord* record_ = nullptr;
   std::map<uint64_t, JournalEntry> sent_records_;
 };
 

@@ -35,21 +35,21 @@ class WriteErrors {
     last_ = std::move(error);
     unheard_ = true;
   }
-  // Makes Add ignore errors while `muted`. Used while discarding data whose loss is already recorded, so that handles
-  // opened meanwhile don't report it.
+  // Makes Add ignore errors while `muted`. Used while the client discards data whose loss it has already recorded as an
+  // error. Otherwise file handles opened during the discarding would report that loss too.
   void Mute(bool muted) { muted_ = muted; }
   // Returns the last error if no handle has reported it yet, or else null.
   const Error* unheard() const { return unheard_ ? &last_ : nullptr; }
   // Returns the number of write-back errors, not counting the last one if no file handle has reported it yet. A new
   // handle that starts from this count will therefore report that error.
   uint64_t unheard_place() const { return count_ - (unheard_ ? 1 : 0); }
-  // Returns the last error if any was added since count() was `place`, or else OK.
+  // Returns the last error if the error count has risen since it was `place`, or else OK.
   Status Since(uint64_t place) const {
     if (place == count_) return {};
     return Fail(last_);
   }
-  // Returns the last error if any was added since count() was `*place`. Advances `*place`, so that the error is
-  // reported only once.
+  // Returns the last error if the error count has risen since it was `*place`. Sets `*place` to the current count, so
+  // that the caller gets each error only once.
   template <typename Place>
   Status Report(Place* place) {
     Status since = Since(*place);

@@ -32,7 +32,8 @@ class Fsync {
   Task<Status> Finish(StatePtr state, bool data_only, uint64_t errors);
   Task<void> CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> committed);
   // Sends FSYNC to the metaserver while the data is still being flushed, and puts the result into `answer`. If `times`
-  // is set, first sends the file's new times; the answer is kBusy if FSYNC may have overtaken that request.
+  // is set, also commits the file's new timestamps; the answer is then kBusy if the FSYNC did not make that commit
+  // durable.
   Task<void> AskBeside(StatePtr state, bool times, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer);
   // Syncs the chunks whose last write was sent without the sync flag. If `tell` is set, the next FSYNC reports them to
   // the metaserver as synced.

@@ -47,8 +47,9 @@ Task<Status> LossCheck::CheckFile(StatePtr state, TxnId doubt_txn, bool report) 
   }
   Status all;
   if (!old.empty()) {
-    // Bytes that another client has truncated away are not lost, so learn the current size and don't check past it. Get
-    // it by fetching a chunk's location: a writer is allowed to do that even if the file has been moved meanwhile.
+    // Bytes that another client has truncated away are not lost, so learn the file's current size and don't check past
+    // it. The size comes with the reply to a request for a chunk's location, which the metaserver allows a writer to
+    // make even if the file has been moved meanwhile.
     CO_TRY(co_await locator_.Refetch(state, old.front()->index));
     state->writers.ForgetUnstable(state->size(), UINT64_MAX);
   }

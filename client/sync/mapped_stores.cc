@@ -9,8 +9,10 @@ namespace {
 
 // Each run of changed bytes in an mmap page becomes a separate write, within the limits below. Beyond them, a page's
 // runs are merged into one write. A page with an array of numbers may have a thousand runs.
-constexpr size_t kFewRuns = 16;        // a page with at most this many runs of changed bytes gets one write per run
-constexpr size_t kMoreRuns = 1 << 16;  // limit on separate writes, summed over the pages with more than kFewRuns runs
+constexpr size_t kFewRuns = 16;  // a page with at most this many runs of changed bytes gets one write per run
+// Pages with more than kFewRuns runs of changed bytes share a budget of this many writes, one per run. Once it is
+// exceeded, each such page gets a single write.
+constexpr size_t kMoreRuns = 1 << 16;
 
 // Returns the [begin, end) offsets of each run of bytes in which two blocks of equal length differ.
 std::vector<std::pair<size_t, size_t>> RunsThatDiffer(std::string_view one, std::string_view other) {
@@ -51,7 +53,8 @@ std::vector<StatePtr> MappedStores::UnstoredCompanions(const InodeState& state) 
 
 Task<void> MappedStores::FlushCompanions(StatePtr state) {
   for (const StatePtr& other : UnstoredCompanions(*state)) {
-    // Skip a file with writes that can't be flushed yet: its own lease recall may be waiting for this file.
+    // Skip a file whose writes are being kept back. Its own lease recall may be waiting for this file, so flushing it
+    // could deadlock.
     if (!other->HoldsBack()) co_await writer_.Flush(other);
   }
 }

@@ -27,10 +27,11 @@ Task<bool> RecallSync::BeforeGivingUp(StatePtr state) {
       Begin(state);
       while (running_.contains(state->inode) && Core::Now() - now < kLongestRecallSync) co_await state->progress.Wait();
     }
-    // If the sync is still running, a server probably hangs. Empty the token bucket, so the next recall does not wait
-    // too.
+    // If the sync is still running, a server probably hangs. Use up the budget for waiting (credit_), so that the next
+    // lease recall is answered without waiting.
     if (running_.contains(state->inode)) credit_ = {};
-    // Add no tokens to the bucket for the time spent waiting. Otherwise a slow disk would refill it for every recall.
+    // Don't let the time spent waiting refill credit_, the budget for such waits. Otherwise, with a slow disk, the
+    // budget would never run out.
     credited_ = Core::Now();
   }
   if (state->writers.HasUnstable() && deferred_.size() < Core::kMaxUnsynced) deferred_.insert(state->inode);

@@ -29,7 +29,8 @@ class RecallSync {
   Core& core_;
   Fsync& fsync_;
   std::unordered_set<InodeId> running_, deferred_;
-  Duration credit_{};  // time budget for syncs that delay a recall: it grows between recalls, and each recall uses some
+  // A token bucket that limits how often the answer to a lease recall waits for a sync. It fills as time passes.
+  Duration credit_{};
   SteadyTime credited_{}, next_tick_{};
 };
 

@@ -87,12 +87,13 @@ Task<Status> SyncAll::SyncTree(Cred cred, InodeId top) {
   co_return Status{};
 }
 
-// Called after a sync of the whole cluster, which started at sequence number `began`. Removes from `core_.unsynced` the
-// chunks of a closed file that were listed before then. Returns false and removes nothing if the caller must check the
-// file for lost writes: it was reopened, or has writes from before `doubt_txn`, the last possible power cut.
+// Updates the records of a closed file's unsynced chunks (`core_.unsynced`) after a sync of the whole cluster: removes
+// those made before the sync began, at sequence number `began`. Returns false and removes nothing if the caller must
+// check the file for lost writes: it was reopened, or has writes from before the last possible power cut (`doubt_txn`).
 bool SyncAll::SyncedClosed(InodeId inode, uint64_t began, TxnId doubt_txn) {
   const auto marked = core_.unsynced.find(inode);
-  if (marked == core_.unsynced.end()) return !core_.Find(inode);  // the file may have been reopened meanwhile
+  // No records are left. If that is because the file was reopened, the caller must check it.
+  if (marked == core_.unsynced.end()) return !core_.Find(inode);
   std::vector<UnsyncedChunk>& chunks = marked->second;
   auto in_doubt = [&](const UnsyncedChunk& c) { return c.unstable && c.unstable->since() < doubt_txn; };
   if (std::ranges::any_of(chunks, in_doubt)) return false;

@@ -30,8 +30,9 @@ struct Attributes {
 
 // Which of the original's attributes a copy gets.
 enum class Keep {
-  kAll,  // all of them, or the copy fails
-  // As `cp -a`: owner, group and extended attributes (except IsPinnedXattr ones), as far as the caller may set them.
+  kAll,  // all attributes; the copy fails if one can't be set
+  // As `cp -a`: the owner, group and extended attributes are copied as far as the caller may set them. Settings of S3
+  // buckets and volumes (IsPinnedXattr) are left out.
   kPermitted,
   kWithoutOwner  // as kPermitted, without owner and group: used after the file system has refused to set those
 };

@@ -145,8 +145,8 @@ bool Copier::MakeDirectory(const Node& source, const Target& target, const Node*
     // If several sources merge into one directory, it gets the last one's attributes.
     else if (options_.all_directories) directories_[place->second].source = source;
   }
-  // "cp -r a/b/. a" overwrites a/b/f with a/b/b/f. So if the target is the top source directory, queue it to be filled
-  // last, after a/b/f has been copied.
+  // In "cp -r a/b/. a", the source a/b/b is copied into a/b, which is itself the top source directory. Fill such a
+  // target last, so that a/b/f is copied before a/b/b/f overwrites it.
   if (there && top_ && SameFile(from_, source_top_, to_, *there)) {
     pending_.push_front({source, copy, true, true});
   } else {
@@ -224,7 +224,8 @@ std::optional<Copier::Slot> Copier::Admit(const Node& source, bool bytes, const 
     if (!MayReplace(source, target, *there)) return std::nullopt;
     return Slot{target, *there, false};
   }
-  Settle();  // the link may lead to a file that is still being copied, so wait for those
+  // The target is a symbolic link, and may lead to a file that is still being copied. Wait for all copies first.
+  Settle();
   Result<Node> behind = to_.Find(target.Path().Text(), true);
   if (!behind && behind.error().code == ErrorCode::kNotFound) {
     Refuse(source, ErrorCode::kNotFound, fmt::format("not writing through dangling symlink '{}'", To(target).Shown()));
@@ -242,8 +243,8 @@ std::optional<Copier::Slot> Copier::Admit(const Node& source, bool bytes, const 
 bool Copier::MayReplace(const Node& source, const Target& target, const Node& there) {
   if (options_.keep) return false;
   const Where from = From(source), to = To(target);
-  // The source link may lead to the target through a link that is still being copied, so wait for the copies in
-  // progress before checking that.
+  // LeadsTo below checks whether the source, a symbolic link, resolves to the target. It may do so through a link that
+  // is still being copied, so wait for the copies in progress first.
   if (source.IsLink() && !there.IsLink()) Settle();
   const Result<bool> leads = LeadsTo(from_, source, to_, there);
   if (!leads) return Failed("cannot stat", from, leads.error());

@@ -49,9 +49,9 @@ class CopyListener {
 struct CopyProgress {
   uint64_t found_files = 0, found_bytes = 0;
   bool found_all = false;
-  uint64_t files = 0, bytes = 0;                // copied by this run
+  uint64_t files = 0, bytes = 0;                // copied by this run, not counting an earlier, interrupted one
   uint64_t files_before = 0, bytes_before = 0;  // copied by an earlier, interrupted run
-  uint64_t directories = 0;                     // made by this run
+  uint64_t directories = 0;                     // created by this run, not counting an earlier, interrupted one
 };
 
 // Copies files and trees as `cp -a` does (client/trees/copied.h). A file is written under a temporary name, and renamed
@@ -181,12 +181,12 @@ class Copier {
   std::deque<Pending> pending_;  // directories to copy, taken from the back
   std::vector<Target> parts_;    // temporary files that an interrupted run has left
   bool looked_for_parts_ = false;
-  std::vector<Node> above_;          // the directory of the targets, and those above it
+  std::vector<Node> above_;  // the target directory and its ancestors, to detect copying a directory into itself
   std::shared_ptr<const Node> top_;  // the copy of the top directory of the tree being copied
-  Node source_top_;                  // the source of top_
+  Node source_top_;                  // the source directory that `top_` is a copy of
 
   std::atomic<uint64_t> found_files_{0}, found_bytes_{0}, made_directories_{0};
-  std::atomic<uint64_t> files_{0}, moved_{0};                // copied by this run
+  std::atomic<uint64_t> files_{0}, moved_{0};  // files and bytes copied by this run, not by an earlier, interrupted one
   std::atomic<uint64_t> files_before_{0}, bytes_before_{0};  // copied by an earlier, interrupted run
   std::atomic<bool> found_all_{false}, unfinished_{false};
   WorkQueue pool_;

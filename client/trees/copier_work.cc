@@ -57,7 +57,8 @@ Result<Node> Copier::CopyFile(Node source, const Target& target) {
   if (!part) return Fail(Said("cannot create regular file", To(target), part.error()));
   listener_.Made(source, part->node);
   Status done = options_.clone ? FillByCloning(**in, *part->file, target) : Fill(source, **in, *part, target);
-  if (done) done = KeepAttributes(from_, source, part->node);  // last: writes clear security.capability
+  // Set the attributes only after the data, because a write clears security.capability.
+  if (done) done = KeepAttributes(from_, source, part->node);
   if (done) {
     if (Status closed = part->file->Close(); !closed) done = Fail(Said("error writing", To(target), closed.error()));
   }
@@ -137,7 +138,8 @@ Status Copier::Publish(const std::string& part_name, const Target& target) {
   Status renamed = to_.Rename(directory, part_name, directory, target.name, !options_.keep && !options_.exclusive);
   if (!renamed && options_.keep) {
     const ErrorCode code = renamed.error().code;
-    if (code == ErrorCode::kExists) return to_.Remove(directory, part_name, false);  // somebody has made it meanwhile
+    // Another process has created the target meanwhile, and it must be kept. Discard our temporary copy.
+    if (code == ErrorCode::kExists) return to_.Remove(directory, part_name, false);
     // Some file systems, such as NFS, don't support RENAME_NOREPLACE. Use a plain rename there.
     if (code == ErrorCode::kInvalidArgument) renamed = to_.Rename(directory, part_name, directory, target.name, true);
   }
@@ -188,8 +190,8 @@ Status Copier::KeepAttributes(FileTree& tree, const Node& original, const Node& 
   // Ignore the copy's user.* attributes, so that an existing directory keeps those that the original lacks.
   std::erase_if(*has, [](const auto& one) { return one.first.starts_with("user."); });
   client::Attributes model{original.attr, *wanted};
-  // Without `with_times`, `original` is the file that a stream replaces. The new contents must not inherit its
-  // capabilities.
+  // `with_times` is false when `original` is the old file being replaced by data from a stream. The new contents must
+  // not inherit that file's capabilities.
   if (!with_times) std::erase_if(model.xattrs, [](const auto& one) { return one.first == "security.capability"; });
   if (const uint32_t caller = to_.Caller().uid; options_.exact && caller != 0 && model.attr.uid != caller) {
     model.attr.uid = caller;

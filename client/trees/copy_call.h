@@ -44,7 +44,7 @@ class CopyCall : public CopyListener, public std::enable_shared_from_this<CopyCa
   void NoteProgress();
 
   const Copier* copier_ = nullptr;
-  std::vector<std::string> tops_;  // the paths of the copy and of its source
+  std::vector<std::string> tops_;  // root paths of the copy and its source; failures are reported relative to them
   Status fatal_;
 };
 

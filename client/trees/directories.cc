@@ -51,7 +51,8 @@ FsResult<std::optional<ListEntry>> Directory::Next() {
   while (state.next == state.page.entries.size()) {
     if (state.page.end) return std::nullopt;
     Result<ListPage> page = state.shared->Run(ReadListPage(*state.shared, state.inode, state.page.cookie));
-    if (!page && page.error().code == ErrorCode::kStale) page = ListPage{.end = true};  // removed meanwhile, so empty
+    // If the directory has been removed meanwhile, end the listing without an error.
+    if (!page && page.error().code == ErrorCode::kStale) page = ListPage{.end = true};
     if (!page) return Failed(page);
     state.page = std::move(*page);
     state.next = 0;

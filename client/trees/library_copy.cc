@@ -28,12 +28,14 @@ Status LibraryCopy::Run() {
   TRY_ASSIGN(const Node source, tree_->Find(from_, false));
   TRY_ASSIGN(const Spot spot, FindSpot(*tree_, to_));
   const bool takes_long = source.IsDirectory() || source.attr.size > DataCopy::kSegment;
-  // A small file is never resumed, so its temporary name is random.
+  // The temporary file's name is derived from `what`. Only a long copy can be resumed and needs the same name in each
+  // run, so a small file gets a random one.
   const uint64_t run = takes_long ? 0 : api_internal::RandomToken();
   const std::string what = fmt::format("{}/{}/{}", source.attr.inode.value, spot.name, run);
   TRY(CheckTarget(source, spot, CopyMark::NameFor(what)));
   CopyMark mark(*tree_, spot.directory, what);
-  if (takes_long) (void)mark.Take([] {});  // if the directory is not writable, the copy itself reports that
+  // Create the marker file for resuming. Ignore a failure: if the directory is not writable, the copy reports that.
+  if (takes_long) (void)mark.Take([] {});
   const bool finished = Copy(source, spot, {}, mark);
   if (finished) mark.Remove();
   if (!first_error_) return finished ? Status() : Fail(ErrorCode::kCancelled, "the copy was given up");

@@ -57,8 +57,8 @@ Status TreeMove::Run() {
   const Spot part{to_.directory, client::TemporaryName(client::kUnfinishedMovePrefix, api_internal::RandomToken())};
   Status placed = CopyAndCheck(part);
   if (placed) placed = tree_->Rename(part.directory, part.name, to_.directory, to_.name, replace_);
-  // Run the cleanup directly on the connection to the cluster, which works even after this FileSystem's Disconnect, as
-  // long as others share it.
+  // Run the remaining removals through `link`, the underlying connection to the cluster. It works even after the
+  // application has disconnected this FileSystem, as long as another FileSystem shares it.
   api_internal::Link& link = *shared_->link;
   if (!placed) {
     if (!link.Run(Discard(part), shared_))
@@ -70,7 +70,8 @@ Status TreeMove::Run() {
 }
 
 Status TreeMove::CopyAndCheck(const Spot& part) {
-  TRY(shared_->Run(engine_.SyncAll(shared_->cred)));  // else this client's earlier writes would look like changes
+  // Flush this client's earlier writes now. Otherwise they would later look like changes made during the copy.
+  TRY(shared_->Run(engine_.SyncAll(shared_->cred)));
   TRY_ASSIGN(const Node top, tree_->Child(from_.directory, from_.name));
   TRY_ASSIGN(const client::FsStat space, shared_->Run(engine_.StatFs(shared_->cred)));
   TRY_ASSIGN(const client::Attr above, shared_->Run(engine_.GetAttr(shared_->cred, from_.directory.attr.inode)));

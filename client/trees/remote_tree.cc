@@ -187,8 +187,8 @@ class RemoteTree : public FileTree {
     shared_->link->loop.Sync([&] { live = api_internal::IsLive(*shared_, inode); });
     if (!live || !client::MayAccess(directory.attr, cred_, R_OK | X_OK)) return std::nullopt;
     Result<pb::GetAreasResponse> found;
-    // An exact query makes all clients flush their buffered writes, so first check with an inexact one that the
-    // directory has a quota whose usage is counted.
+    // A query for the exact usage makes all clients flush their buffered writes. So first send an inexact query, to
+    // check that the directory has a quota and that the initial count of its usage has finished.
     for (const bool exact : {false, true}) {
       found = Run(AreasOver(*shared_, inode, exact));
       if (!found || found->areas().empty() || found->areas(0).inode() != inode.value) return std::nullopt;

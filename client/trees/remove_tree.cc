@@ -59,7 +59,8 @@ Task<Result<bool>> Empty(Shared* shared, InodeId directory, client::TreePath pat
 
 Task<Status> RemoveByNames(Shared* shared, InodeId parent, std::string name, InodeId top,
                            std::shared_ptr<TreeWork> work) {
-  work->failures.clear();  // this walk finds again whatever the metaserver could not remove
+  // Forget the failures of the metaserver's own attempt to remove the tree: this walk visits those entries again.
+  work->failures.clear();
   work->failed = 0;
   const client::TreePath path;
   CO_TRY_ASSIGN(const bool empty, co_await Empty(shared, top, path, work));
@@ -79,8 +80,9 @@ Task<Status> RemoveTree(Shared* shared, InodeId parent, std::string name, client
   do {
     if (work->given_up) co_return Fail(GivenUp());
     Result<pb::RemoveTreeResponse> part = co_await shared->engine->RemoveTree(shared->cred, request);
-    // Remove name by name if the metaserver lacks this request, or the tree is too deep for it: the position to resume
-    // at (`places`) names every level, and with long names 15,000 levels fill a message.
+    // Fall back to one request per name if the metaserver does not support this request, or the tree is too deep for
+    // it. The position at which to resume lists a name for each level, so about 15,000 levels of long names exceed the
+    // message size.
     if (!part && (part.error().code == ErrorCode::kUnknownMethod || part.error().code == ErrorCode::kTooLarge))
       co_return co_await RemoveByNames(shared, parent, std::move(name), what.inode, work);
     if (!part) co_return Fail(std::move(part).error());

@@ -141,7 +141,7 @@ class FileTree {
   // The space used below a directory, as its quota counts it.
   struct Counted {
     uint64_t bytes = 0, allocated_bytes = 0;
-    std::vector<InodeId> above;  // includes all directories above it that have a quota
+    std::vector<InodeId> above;  // ancestors of the directory, including at least all that have a quota
   };
   // Returns the usage below a directory from its quota's counters, or nullopt if the caller has to walk the tree
   // instead.

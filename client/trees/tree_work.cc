@@ -101,7 +101,8 @@ Task<Status> CloneBytes(Shared& shared, client::Opened& from, client::Handle& to
   work.bytes += cloned;
   if (cloned >= from.attr.size) co_return Status{};
   CO_TRY_ASSIGN(const client::Attr now, co_await shared.engine->GetAttr(shared.cred, from.attr.inode));
-  if (now.change != from.attr.change) co_return Status{};  // the source was truncated meanwhile
+  // Fewer bytes were cloned than expected. That is no error if the source has changed: it was truncated meanwhile.
+  if (now.change != from.attr.change) co_return Status{};
   co_return Fail(ErrorCode::kBusy, "only a part of the file could be cloned: try again");
 }
 

@@ -42,7 +42,7 @@ inline InodeId LiveInode(const Shared& shared, InodeId inode) { return shared.en
 
 // One page of a directory listing.
 struct ListPage {
-  std::vector<client::DirEntry> entries;  // each with its attributes; without those that were removed meanwhile
+  std::vector<client::DirEntry> entries;  // with attributes; entries removed during the listing are left out
   uint64_t cookie = 0;                    // where the next page starts
   bool end = false;
 };

@@ -9,8 +9,9 @@ constexpr size_t kGroupedBytes = 64 << 10;  // larger files fill packets by them
 constexpr Duration kGroupTimeout = 5ms;
 constexpr size_t kFullGroup = 64, kUsefulGroup = 8;
 constexpr Duration kLongestLinger = 40ms, kStreamEnds = 4ms;
-// Values of overlaps_, which counts files closed before the previous one was stored. From kStream on, groups of files
-// are delayed to fill up. It is reset to kAfterUselessGroup when the delays did not help.
+// overlaps_ rises when a file is closed while the previous one is still being written out. Once it reaches kStream,
+// each group of files is delayed so that more can join it. If the delays don't help, overlaps_ is set to
+// kAfterUselessGroup, which suspends them for at least 200 files.
 constexpr int kStream = 8, kAfterUselessGroup = -200;
 constexpr Duration kTimesWait = 5ms;
 
@@ -32,8 +33,8 @@ void ClosedFiles::Push(const StatePtr& state) {
 }
 
 Task<void> ClosedFiles::Settle(StatePtr state) {
-  // If no data is waiting to be stored, delay the commit a little. A database that closes its synced journal removes it
-  // next, and that removal could not be asynchronous while a commit is in flight.
+  // If the file has no data left to send, delay the commit of its attributes a little. A database that closes its
+  // synced journal unlinks it next, and with a commit in flight the unlink would have to wait for the metaserver.
   if (!state->HasUnstored()) co_await core_.loop.Sleep(kTimesWait);
   Push(state);
   while (waiting_.contains(state)) co_await left_.Wait();

@@ -41,8 +41,8 @@ class ClosedFiles {
   std::shared_ptr<Group> under_way_;
   std::unordered_set<StatePtr> waiting_;
   std::weak_ptr<InodeState> last_;
-  // Rises when a small file is closed before the previous one is stored, and falls otherwise. Once it reaches kStream,
-  // each group of files is delayed briefly so that more can join it.
+  // Rises when a small file is closed while the previous one is still being written out, and falls otherwise. Once it
+  // reaches kStream, each group of files is delayed briefly so that more can join it.
   int overlaps_ = 0;
   int useless_ = 0;  // consecutive groups that were delayed and still got too few files
   bool lingering_ = false;

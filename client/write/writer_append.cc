@@ -114,7 +114,8 @@ Task<Result<bool>> Writer::CommitRecord(StatePtr state, uint64_t begin, uint64_t
                      "the record may be part of the file, or not: " + ToString(response.error()));
     }
     Status asked = co_await core_.Refresh(state);
-    if (code == ErrorCode::kStale) {  // refused, as another change by this client moved the change counter: retry
+    // The metaserver refused the commit, as the file's change counter had moved. Retry with the new counter.
+    if (code == ErrorCode::kStale) {
       CO_TRY(std::move(asked));
       if (now.change == change) co_return Fail(std::move(response).error());
       continue;
@@ -138,7 +139,7 @@ Task<Result<bool>> Writer::CommitRecord(StatePtr state, uint64_t begin, uint64_t
 // Abandons an append. The bytes already sent lie beyond the end of the file, and are cleared before anyone writes there
 // again. `why` is the error, or kOk if the append was given up without one, as after the loss of the file's lease.
 void Writer::DropRecord(const StatePtr& state, uint64_t begin, ErrorCode why) {
-  state->lease.ForgetExpectedChange();  // the expected change counter applied only to this record
+  state->lease.ForgetExpectedChange();  // don't make later writes depend on the file's change counter
   state->writers.ForgetUnstable(begin, UINT64_MAX);
   state->uncommitted.DropRecord(!IsOver(why), Core::Now());
   for (const auto& [index, sent] : state->uncommitted.sent()) {

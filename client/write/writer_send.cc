@@ -87,7 +87,7 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
     }
     const bool granted = location && location->chunk && location->lease != 0 && !location->replicas.empty();
     // Ask the metaserver for permission to write the chunk (a grant) if there is none. Also ask if the session with the
-    // metaserver is gone: grants belong to a session, and without one nothing could fence off this write.
+    // metaserver has ended: grants belong to a session, so the metaserver could no longer revoke this one.
     if (!granted || core_.session.id() == 0 || writer->unfenced) {
       co_await AskForGrant(state, writer);
       continue;
@@ -242,7 +242,8 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   if (to_spare && state->spare) (void)co_await core_.OpensReported(state, op->deadline);
   --writer->in_flight;
   op->sent = false;
-  // If the write went to a preallocated chunk that the file did not get, ignore the answer. The write is sent again.
+  // The write went to a preallocated chunk before the file's CREATE was answered. If the metaserver did not give the
+  // file that chunk, ignore the write's answer: it will be sent again.
   if (to_spare && !state->locations.HasGrantOf(0, *location)) co_return;
   pb::WriteChunkResponse response;
   if (reply) {
@@ -284,9 +285,9 @@ void Writer::NoteAnswer(const std::string& head, Duration took) {
   if (known->second <= core_.options.write_try) patience_.erase(known);
 }
 
-// Raises the write timeout for the server `head` to twice the time after which queued writes timed out. Call it only if
-// the chunk's recovery then found all replicas alive, so that they were just slow. A timeout caused by a dead server
-// must not raise it, or the next dead server would be noticed later.
+// Sets the write timeout for the server `head` to at least twice the timeouts that have just expired, up to
+// kLongestTry. Call it only if the chunk's recovery found all replicas alive, so that they were just slow. A timeout
+// caused by a dead server must not raise it, or the next dead server would be noticed later.
 void Writer::NoteSlow(const ChunkWriter& writer, const std::string& head) {
   for (const WriteOpPtr& op : writer.queue) {
     const Duration waited = std::exchange(op->waited, Duration{0});

@@ -22,8 +22,8 @@ HeldFiles& Held() {
   return *held;
 }
 
-// If `file` is a symbolic link that leads out of its directory, returns its final target, since a mount may cover the
-// path to that too. Otherwise returns `file`.
+// If `file` is a symbolic link that leads out of its directory, returns its final target, because a later mount could
+// hide the target's directory too. Otherwise returns `file`.
 std::filesystem::path FollowOut(const std::filesystem::path& file) {
   std::error_code error;
   const std::filesystem::path link = std::filesystem::read_symlink(file, error);  // empty if not a link

@@ -72,7 +72,8 @@ std::string Quoted(const std::string& word) {
   // zsh expands =NAME to the path of a command, with some options also after ':' and '='. So such words need quotes.
   const bool expands = word.starts_with('=') || word.contains(":=") || word.contains("==");
   if (!word.empty() && !expands && std::ranges::all_of(word, plain)) return word;
-  const bool escaped = Printable(word) != word;  // $'...' of bash and zsh knows \xNN
+  // Unprintable bytes need the $'...' quoting of bash and zsh, in which \xNN is understood.
+  const bool escaped = Printable(word) != word;
   std::string text;
   for (char c : word) {
     if (c == '\'') text += escaped ? "\\'" : "'\\''";

@@ -8,9 +8,9 @@
 
 namespace shoal {
 
-// Returns the limit `usual`, unless the environment variable SHOAL_TEST_CAPS is a smaller positive number: then returns
-// that, but at least `least`. Code that uses the limit must work with any such value, and its answers must be complete
-// or say that they are not. It reads the environment, so use it to initialize a constant.
+// Returns the limit `usual`, or a lower one for tests: if the environment variable SHOAL_TEST_CAPS is a smaller
+// positive number, returns that number, but at least `least`. Code must work with any such limit, and must say so if
+// the limit cuts an answer short. Each call reads the environment, so use it to initialize a constant.
 template <std::integral T>
 T TestCap(T usual, int least = 1) noexcept {
   const char* text = std::getenv("SHOAL_TEST_CAPS");

@@ -113,8 +113,8 @@ void AddressMemory::Learn(const ClusterKey& key, const std::vector<Address>& mem
   const auto is_given = [this](const Address& one) { return std::ranges::count(given_, one) > 0; };
   if (key.file.empty() || (members_.empty() && std::ranges::all_of(members, is_given))) return;
   if ((members == members_ && key.bytes == secret_) || (writing_ && !writing_->Await({}))) return;
-  // The file's "given" line lists the addresses that lead to this cluster. Add those of former metaservers to it, since
-  // other programs on this machine may still be configured with one, and must find the current metaservers.
+  // A program uses the saved file only if it lists an address that the program was configured with. So keep former
+  // metaservers' addresses in the file's "given" line: other programs on this machine may still be configured with one.
   std::vector<Address> leading = given_;
   for (const Address& former : std::exchange(members_, members)) {
     if (!is_given(former) && std::ranges::count(members, former) == 0) leading.push_back(former);

@@ -10,9 +10,9 @@
 namespace shoal {
 
 // Caches the metaservers' addresses in a file beside the cluster's key file, or else in a home directory
-// (docs/internals/formats.md). A program uses the cache only if it has the same key, and one of its configured
-// addresses (`given`) is in the file, as a metaserver's or as one that led to them. The file is only a hint: failures
-// are ignored, and no call blocks for more than a second. Not thread-safe.
+// (docs/internals/formats.md). The file also lists the configured addresses (`given`) from which they were learned. A
+// program uses it only if it has the same key, and one of its own configured addresses is in either list. The file is
+// only a hint: failures are ignored, and no call blocks for more than a second. Not thread-safe.
 class AddressMemory {
  public:
   AddressMemory(const ClusterKey& key, std::vector<Address> given);
@@ -26,7 +26,8 @@ class AddressMemory {
  private:
   const std::vector<Address> given_;
   std::vector<Address> members_;
-  ClusterKey::Secret secret_;  // the cluster key's secret when `members_` was read or saved
+  // The cluster key when `members_` was last read or saved; a new key requires saving again.
+  ClusterKey::Secret secret_;
   std::optional<DetachedCall> writing_;
 };
 

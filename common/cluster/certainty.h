@@ -12,7 +12,7 @@ inline constexpr std::string_view kNotKnownCode = "NOT_KNOWN_YET";  // the healt
 
 // What the metaserver has not examined yet when it reports on the health of chunks.
 struct Unexamined {
-  bool records = false;  // recorded losses and repairs are still being loaded
+  bool records = false;  // the metaserver is still loading its stored list of losses and repairs
   uint32_t servers = 0;  // number of live servers that have not yet reported their missing or damaged replicas
   bool chunks = false;   // the scan of the chunks has not ended, or its result is outdated
 };
@@ -27,7 +27,8 @@ inline std::string WhyNotKnown(const Unexamined& left) {
 
 enum class Assessment { kWell, kNotKnownYet, kTrouble };
 
-// Returns kTrouble if any was found, even if the examination is incomplete. kWell requires a complete examination.
+// Returns kTrouble if `trouble_found`. Otherwise returns kWell only if everything was examined (`why_not_known` is
+// empty).
 constexpr Assessment Assess(bool trouble_found, std::string_view why_not_known) {
   if (trouble_found) return Assessment::kTrouble;
   return why_not_known.empty() ? Assessment::kWell : Assessment::kNotKnownYet;

@@ -9,8 +9,8 @@ namespace shoal {
 namespace {
 
 const size_t kListedAtOnce = TestCap<size_t>(4096);
-// Upper bound on the requested number of replicas per answer. An answer may hold nearly twice as many, which still fits
-// in a message.
+// Cap on the number of replicas that a request may ask to have listed in one answer. The answer may overshoot to nearly
+// twice this, which still fits in a message.
 constexpr uint32_t kMostListed = 20'000;
 
 // Goes through the replicas in the order of their chunks.
@@ -38,7 +38,7 @@ class ReplicaCursor {
   ListReplicas list_;
   std::vector<pb::ReplicaReport> page_;
   size_t next_ = 0;
-  uint64_t end_ = 0;  // the last chunk of the page
+  uint64_t end_ = 0;  // id of the last chunk in `page_`; the next page starts after it
   bool more_ = false;
 };
 

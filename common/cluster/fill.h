@@ -9,11 +9,11 @@ namespace shoal {
 
 // The space usage, in bytes, of one data directory or the sum of several on one file system.
 struct DiskUsage {
-  uint64_t capacity = 0;     // the file system's, or less by configuration
-  uint64_t stored = 0;       // bytes of replicas, as the chunkserver counts them
-  uint64_t fs_capacity = 0;  // 0: nothing is known of the file system
+  uint64_t capacity = 0;     // space that may be used: the file system's size, or a lower configured limit
+  uint64_t stored = 0;       // total size of the replicas, before any compression by the file system
+  uint64_t fs_capacity = 0;  // size of the underlying file system; 0 if unknown
   uint64_t fs_free = 0;
-  uint64_t fs_reserved = 0;  // neither used nor available
+  uint64_t fs_reserved = 0;  // unused space of the file system that is not available to the chunkserver
 
   // Converts a pb::DiskReport.
   template <typename Report>
@@ -24,8 +24,8 @@ struct DiskUsage {
   bool has_whole_file_system() const { return fs_capacity != 0 && capacity >= fs_capacity; }
   uint64_t fs_used() const { return fs_capacity - std::min(fs_capacity, fs_free + fs_reserved); }
 
-  // Returns how much of the capacity the replicas take. If the capacity is configured below the file system's size,
-  // they count uncompressed.
+  // Returns the bytes that the replicas take up. If `capacity` is the whole file system, this is at most the file
+  // system's used space, which reflects compression. Otherwise it is their uncompressed size.
   uint64_t used() const { return has_whole_file_system() ? std::min(stored, fs_used()) : stored; }
 
   // Returns how much of the capacity is taken by files other than replicas.
@@ -33,8 +33,8 @@ struct DiskUsage {
     return has_whole_file_system() ? fs_used() - used() : filled() - std::min(filled(), stored);
   }
 
-  // Returns how much of the capacity is full, with replicas or other files. For a whole file system, this is the
-  // fraction that df(1) shows.
+  // Returns how many bytes of `capacity` are taken, by replicas or other files. If `capacity` is the whole file system,
+  // filled() / capacity is the Use% of df(1).
   uint64_t filled() const {
     if (!has_whole_file_system()) {
       const uint64_t unused = capacity - std::min(capacity, stored);
@@ -45,8 +45,8 @@ struct DiskUsage {
   }
 };
 
-// Returns the filled bytes in the status of a cluster, server or disk. Older metaservers lack that field, so it falls
-// back to the bytes of replicas.
+// Returns the bytes taken by replicas and other files, from the status of a cluster, server or disk. Older metaservers
+// don't report that, so for them it returns the bytes of replicas alone.
 template <typename Message>
 uint64_t FilledBytes(const Message& status) {
   return status.has_filled_bytes() ? status.filled_bytes() : status.used_bytes();

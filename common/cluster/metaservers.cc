@@ -249,9 +249,10 @@ Task<Status> Metaservers::ChooseCluster(size_t index, std::string cluster) {
     co_return Fail(
         TwoClusters(cluster, entries_[index].channel.address(), others[other], entries_[other].channel.address()));
   }
-  // Refuse the metaserver at `index` if it has no standbys while another address has a primary with standbys: it then
-  // runs on an old copy of the metadata, from before standbys were enabled. A metaserver that was restored from a
-  // backup is not refused: once it has answered, this process rejects the other primary's answers as outdated.
+  // If the metaserver at `index` has no standbys, but another address has a primary with standbys, refuse the former:
+  // it runs on an old copy of the metadata, from before standbys were enabled. This does not refuse a metaserver that
+  // was restored from a backup, because after its answer to IsAlone this process rejects the other primary's answers as
+  // outdated.
   for (size_t other = 0; other < others.size(); ++other) {
     const std::shared_ptr<Connection> member = others[other].empty() ? nullptr : entries_[other].probe.current();
     if (!member || !member->peer_has_standbys()) continue;
@@ -329,8 +330,8 @@ void Metaservers::Look() {
   if (connection && !has_standbys()) return;
   const Duration silent = Now() - confirmed_;
   if (connection && Now() >= NextQuestion() && !entries_[turn_].asking) tasks_.Spawn(Confirm(turn_, connection));
-  // With many clients, one that has lost its connection first tries the addresses one at a time instead of probing all
-  // of them. That takes half as many handshakes.
+  // In a cluster with many clients, a client that has lost its connection first tries the metaserver addresses one at a
+  // time, instead of asking all at once. That takes half as many handshakes.
   const bool walks = IsCrowd(jitter_) && silent < Silence() + queue_time();
   const bool found = connection ? silent < Silence() : walks || (entries_[turn_].leads && silent < ConfirmEvery());
   for (size_t index = 0; index < size(); ++index) {
@@ -359,8 +360,8 @@ Task<void> Metaservers::Probe(size_t index) {
     const Result<bool> serves = co_await AskWhoLeads(index, *connection);
     entry.stands_by = serves && !*serves;
     if (!serves) entry.probe.Disconnect(serves.error());
-    // Close this extra connection once it has found the primary, whose file descriptor limit allows for only one
-    // connection per client.
+    // If this metaserver is the primary, close the extra connection that asked for its role. The primary's limit on
+    // file descriptors allows for only one connection per client.
     if (serves && *serves && index == turn_) entry.probe.Disconnect({ErrorCode::kCancelled, "the primary is known"});
   }
   entry.asking = false;

@@ -83,7 +83,8 @@ class Metaservers {
         : channel(loop, context, address, dispatcher), probe(loop, context, address) {}
     Channel channel;
     Channel probe;  // a second connection, for asking this metaserver about its role and cluster
-    // How this metaserver last responded to our key. Once it has accepted the key, silence leaves this at kAccepted.
+    // Whether this metaserver has accepted our cluster key. kSilent: it did not answer. A failure to answer does not
+    // replace kAccepted.
     enum class Key { kUntried, kSilent, kAccepted, kRejected } key = Key::kUntried;
     bool asking = false;
     // This metaserver has answered on `probe` that it is not the primary, and none has answered as the primary since.
@@ -114,7 +115,7 @@ class Metaservers {
   const Dispatcher* dispatcher_;
   std::function<Task<Status>(std::shared_ptr<Connection>)> on_connect_;
   AddressMemory memory_;
-  std::optional<IncarnationMemory> incarnations_;  // set only in a client
+  std::optional<IncarnationMemory> incarnations_;  // detects metaservers that predate a restore; only in a client
   Error rejection_;                                // the most recent error with which a metaserver rejected our key
   std::deque<Entry> entries_;
   size_t turn_ = 0;

@@ -14,7 +14,7 @@ inline constexpr uint32_t kNameHashBits = 55;
 // fits in 63 bits and is above 2.
 inline uint64_t FirstCookieOf(std::string_view name, uint64_t seed, uint32_t bits = kNameHashBits) {
   uint64_t hash = Checksum(name, seed) >> (64 - bits);
-  if (hash == 0) hash = 1;  // cookies 0, 1 and 2 mean other things
+  if (hash == 0) hash = 1;  // avoid cookie 0, which means the start of the listing
   return hash << 8;
 }
 

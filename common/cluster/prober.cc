@@ -11,15 +11,16 @@ namespace {
 
 constexpr Duration kProbeInterval = 1s, kProbeTimeout = 2s;
 constexpr Duration kLongestProbeInterval = 5s;
-constexpr size_t kProbeBytes = 16 << 10;  // more than a jumbo frame
+constexpr size_t kProbeBytes = 16 << 10;  // larger than a jumbo frame, to detect links that lose large packets
 constexpr size_t kBulkBytes = 256 << 10;
 constexpr size_t kStreamBytes = 16 << 20, kStreamPiece = 128 << 10;
-// The test for stalling transfers (ProbeStream) sends data only on a link whose last probe took less than this. There,
-// echoing kStreamPiece bytes takes far less than the timeout.
+// The test for stalling transfers (ProbeStream) runs only if the link's last probe took less than this. On a slower
+// link, a timeout would not prove a stall.
 constexpr Duration kQuickProbe = 100ms;
-// A timed-out probe that moved more bytes than this (over one ordinary packet) is slow, not failed.
+// A probe that times out after transferring more than this (more than one ordinary packet) counts as slow, not failed.
 constexpr size_t kProgressBytes = 2 << 10;
-constexpr int kRestFactor = 8;  // rest this many times as long as a probe took, to leave the link free for data
+// Pause this many times as long as a probe took before the next one, to leave a slow link free for data.
+constexpr int kRestFactor = 8;
 
 uint32_t CeilMilliseconds(Duration time) {
   return static_cast<uint32_t>(std::chrono::ceil<std::chrono::milliseconds>(time).count());
@@ -175,8 +176,10 @@ class Prober::Link {
   pb::ProbeTarget target_;
   bool closed_ = false;
   Sample last_, before_;
-  uint32_t failures_ = 0, stalls_ = 0;  // consecutive failed probes, and consecutive stalled stream tests
-  uint32_t streamed_ = 0;               // the value of ProbeTarget.stream at the last stream test
+  // `failures_` counts consecutive failed probes, and `stalls_` consecutive long transfers (ProbeStream) that stalled.
+  uint32_t failures_ = 0, stalls_ = 0;
+  // The last ProbeTarget.stream that was acted on. The metaserver changes it to ask for another long-transfer test.
+  uint32_t streamed_ = 0;
   WhyUnreached why_;
   Duration round_trip_ = kProbeTimeout;
   Duration last_bulk_{0}, bulk_before_{0};

@@ -12,8 +12,8 @@ namespace shoal {
 
 // This many consecutive failed probes mean a broken link. A single failure may just be a pause of either machine.
 inline constexpr uint32_t kFailedProbes = 2;
-// A chunkserver times test writes to its disks. For a disk that is busy completing many requests, it reports at most
-// this time, unless the test write hangs.
+// A chunkserver reports how long test writes to its disks take. If a disk is busy completing many requests, the time is
+// capped at this value unless the write hangs. The metaserver takes a time this long to mean that the disk is loaded.
 inline constexpr Duration kBusyProbe = 900ms;
 
 // Probes the network links to chunkservers. About once a second, on a connection of its own, each target gets a small
@@ -27,7 +27,8 @@ class Prober {
 
   // Starts probing `target`, or updates its settings if it is being probed already.
   void Add(const pb::ProbeTarget& target);
-  void Remove(const std::string& address);  // only for a target without a uuid
+  // Stops probing the target at `address`. Works only for a target that was added without a uuid.
+  void Remove(const std::string& address);
   // Starts probing `targets`, and stops probing all others.
   void SetTargets(const Targets& targets);
   // Returns a report for each target whose first probe has ended. The key is the address, followed by a space and the

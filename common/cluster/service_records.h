@@ -29,8 +29,8 @@ inline bool IsChosenSetting(std::string_view name, std::string_view value) {
   return IsPinnedXattr(name) && !IsDerivedByGateway(name, value);
 }
 
-// Returns whether this is one of the S3 gateway's attributes that record since when a directory has had its path. A
-// rename empties them.
+// Returns whether `name` is an extended attribute in which the S3 gateway records when a directory got its current
+// path. Renaming the directory clears the values of these attributes.
 inline bool IsPlaceXattr(std::string_view name) {
   return name == "user.shoal.s3.made" || name == "user.shoal.s3.arrived";
 }

@@ -46,7 +46,8 @@ std::optional<State> FromWord(std::string_view word) {
 
 enum class ServerState {
   kLive,  // connected, with a valid lease
-  // Disconnected, silent, or barred until it deletes outdated replicas; but it may still serve under its lease.
+  // The chunkserver is disconnected, silent, or barred until it deletes outdated replicas. Its lease may not have
+  // expired, so it may still be serving clients.
   kSuspect,
   kDead,         // serves nothing: its process ended, or its lease and the safety margin have expired
   kMaintenance,  // only in reports: suspect or dead during maintenance that an operator has announced
@@ -60,9 +61,9 @@ constexpr auto WordsOf(ServerState) {
 // Why a chunkserver that sends heartbeats does not get its work done.
 enum class Impairment {
   kNone,
-  kUnreachable,  // it does not answer at its address
+  kUnreachable,  // the chunkserver does not answer connections to its address
   kLargePacketsLost,
-  kNoOutbound,  // it answers, but can't reach other chunkservers
+  kNoOutbound,  // the chunkserver answers, but can't connect to other chunkservers
   kSlowLink,
   kSlowDisk,
   kTransfersStall,
@@ -89,10 +90,10 @@ constexpr auto WordsOf(DiskCondition) {
 
 enum class ReplicaCondition {
   kLive,
-  kAway,  // its server is absent
-  kGone,  // its server was removed
+  kAway,  // the replica's chunkserver is not live at present
+  kGone,  // the replica's chunkserver was removed from the cluster
   kBad,
-  kStale,    // of an older version
+  kStale,    // the replica has an outdated version of the chunk
   kDamaged,  // some blocks are damaged, and are being repaired
 };
 constexpr auto WordsOf(ReplicaCondition) {
@@ -108,7 +109,7 @@ enum class BalancerState {
   kMoving,
   kWaiting,
   kStuck,    // no server can take the replicas that are left on draining servers
-  kStopped,  // by an operator
+  kStopped,  // an operator has stopped the balancer
 };
 constexpr auto WordsOf(BalancerState) {
   using enum BalancerState;
@@ -135,8 +136,8 @@ enum class ScrubVerdict {
   kMissing,
   kStale,
   kDifferent,    // differs from other replicas, though it matches its checksums
-  kNotCompared,  // skipped because the chunk is being written
-  kNotRead,      // skipped because the chunk is being recovered
+  kNotCompared,  // the replicas were not compared, typically because the chunk is being written
+  kNotRead,      // the replicas were not read, because the chunk is being recovered or its replicas are changing
   kUnreachable,
 };
 constexpr auto WordsOf(ScrubVerdict) {

@@ -24,7 +24,9 @@ class Codec {
 
  private:
   static constexpr size_t kTableBytes = 32;  // bytes that ec_init_tables makes per coefficient
-  static constexpr size_t kOverread = 240;   // padding: ISA-L 2.32 loads a whole SVE vector for the last 16 bytes
+  // Padding after the tables. On ARM, ISA-L 2.32 loads a whole SVE vector (up to 256 bytes) to read their last 16
+  // bytes.
+  static constexpr size_t kOverread = 240;
   static constexpr size_t kAllTableBytes = kDataWidths.back() * kTableBytes + kOverread;
   alignas(uint64_t) std::array<uint8_t, kAllTableBytes> tables_{};  // aligned, as ISA-L writes whole words
   uint32_t k_;

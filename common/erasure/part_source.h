@@ -24,7 +24,7 @@ class PartSource {
  public:
   enum class Standing : uint8_t {
     kGood,
-    kLastResort,  // its server is away or slow, or it was damaged before
+    kLastResort,  // read only if other parts don't suffice, e.g. because its server is down or slow
     kGone,        // there is no such part; it is never asked for
   };
 
@@ -35,8 +35,8 @@ class PartSource {
   // Reads the block checksums of a data part with READ_TABLE.
   virtual Task<Result<std::vector<uint64_t>>> ReadTable(uint32_t part) = 0;
 
-  // Called by the reader when blocks in this range were read without an error but have turned out wrong. They may still
-  // match the checksums stored with them.
+  // Called by the reader when blocks in this range were read without an error, but don't agree with the checksums
+  // computed by the chunk's writer. The chunkserver's own checksums may not reveal this.
   virtual void NoteWrong(PartRange) {}
   // Called by the reader when the part has not answered within the reader's timeout.
   virtual void NoteLate(uint32_t /*part*/) {}

@@ -39,7 +39,7 @@ class RowSolver {
 
  private:
   struct Row {
-    std::array<const uint8_t*, kMaxParts + 1> blocks{};  // by part
+    std::array<const uint8_t*, kMaxParts + 1> blocks{};  // this row's block of each part, indexed by part number
     PartSet known, tried;
     bool solved = false;
   };

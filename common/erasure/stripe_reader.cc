@@ -37,7 +37,7 @@ class StripeReader::RangeRead : public std::enable_shared_from_this<RangeRead> {
   std::optional<RowSolver> solver_;  // set once the checksum table has arrived
   std::list<PartRange> unasked_;     // ranges not requested yet, the preferred first
   std::list<Fetch> fetches_;         // requests whose answers are not processed yet
-  PartSet left_;                     // parts that are not gone
+  PartSet left_;                     // the chunk's parts that still exist, as far as this read knows
   std::vector<std::pair<PartRange, Error>> unanswered_;
 };
 
@@ -88,8 +88,8 @@ bool StripeReader::RangeRead::Needs(uint32_t part, uint32_t row) const {
       coming.set(fetch.range.part);
   }
   if (coming[wanted_.part]) return false;
-  // Decoding needs the block at `row` from k parts. If k have arrived and decoding has failed, one of them is wrong, so
-  // ask another part once no request for that row is in flight.
+  // Decoding needs the block at `row` from k parts, so ask another part if fewer have arrived or are on their way. Also
+  // ask if none is on its way: the k that arrived failed to decode, so one of them is wrong.
   return (known | coming).count() < reader_.stripe_.shape().k || (coming & ~known).none();
 }
 

@@ -31,10 +31,10 @@ struct StripeBlocks {
 // Options for a StripeReader.
 struct StripeReadOptions {
   Duration timeout = 2s;  // how long to wait for a part before asking another one too
-  // Lists undecodable blocks in StripeBlocks::lost instead of failing. With fewer than k parts left the read still
-  // fails, since a disk may come back.
+  // If set, a read lists undecodable blocks in StripeBlocks::lost instead of failing. It still fails if fewer than k
+  // parts exist, since the missing ones may come back with their disk.
   bool accept_lost = false;
-  uint32_t rotation = 0;                    // spreads readers over the parity parts
+  uint32_t rotation = 0;                    // selects the parity part to try first, to spread the load of many readers
   std::shared_ptr<StripeTableSlot> slot{};  // shared cache of the checksum table; null: the reader makes its own
 };
 

@@ -13,10 +13,11 @@ namespace shoal {
 
 inline constexpr char kDurableFile[] = "check.durable";
 
-// A file that names a transaction which the metaserver's database must contain, so that a loss can be detected. One is
-// beside the database, because LevelDB does not notice a truncated log. One is in each chunkserver data directory,
-// because the metaserver's whole directory may be replaced by an older copy. The file is never synced, so it may be
-// outdated or missing, but is never ahead. One thread at a time; the calls block.
+// A file that names a transaction which the metaserver's database must contain, so that a loss can be detected. The
+// metaserver keeps such a file beside its database, because LevelDB does not notice a truncated log. Each chunkserver
+// data directory has one too, because the metaserver's whole directory may be replaced by an older copy. The file is
+// never synced, so it may be outdated or missing, but it names only durable transactions. One thread at a time; the
+// calls block.
 class DurableMark {
  public:
   // The contents of the file.
@@ -24,7 +25,9 @@ class DurableMark {
     std::string cluster;
     uint32_t incarnation = 0;
     uint64_t txn = 0;
-    bool of_primary = false;  // in a chunkserver's directory: `txn` came from a metaserver that has standbys
+    // In a chunkserver's file: whether `txn` came from a metaserver that has standbys. If not, the chunkserver ignores
+    // `txn` when it connects to a metaserver that has them.
+    bool of_primary = false;
   };
   // Reads the file in the directory `data`. Returns nullopt if it is missing or damaged.
   static std::optional<Mark> Read(Files& files, const std::string& data);
