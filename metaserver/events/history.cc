@@ -33,7 +33,8 @@ void History::Sum(const pb::Sample& sample, pb::Sample* into) {
 }
 
 void History::Add(const pb::Sample& sample) {
-  std::deque<pb::Sample>& recent = levels_[0].samples;  // these may predate a long downtime, so expire them by age
+  // Expire the finest samples by age as well as by count, because after a long downtime they may be over an hour old.
+  std::deque<pb::Sample>& recent = levels_[0].samples;
   while (!recent.empty() && recent.front().time_ns() < sample.time_ns() - kHourNs) recent.pop_front();
   for (Level& level : levels_) {
     Sum(sample, &level.open);

@@ -127,7 +127,8 @@ Task<void> Mirror::CopyHistory(std::shared_ptr<Connection> connection) {
       history_.Take(seconds, answer->message);
       history_changed_ = true;
       request.set_after(answer->message.window());
-      request.set_wait(seconds == kSpans.back());  // after the last span, wait for the next sample
+      // Once all resolutions are copied, make the next request block until the primary has a new sample.
+      request.set_wait(seconds == kSpans.back());
     }
     if (Now() >= keep_history_at_) KeepHistory();
   }

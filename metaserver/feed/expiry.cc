@@ -89,7 +89,8 @@ Task<Status> FeedExpiry::DropOldest(uint64_t id) {
       }
       DropRecord(view, scanned.key, record, &feed);
     }
-    if (page.records.empty()) feed.set_first(then.next());  // the records were lost through damage
+    // If the scan found none of the records that the feed should have, the database has lost them. Mark the feed empty.
+    if (page.records.empty()) feed.set_first(then.next());
     if (feed.first() == feed.next()) feed.set_bytes(0);
     if (feed.first() == feed.next() && !areas_.SettingsOfFeed(id)) view.Delete(FeedKey(id));
     else if (feed.first() != then.first()) *view.MutableFeed(id) = feed;

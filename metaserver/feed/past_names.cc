@@ -16,8 +16,9 @@ namespace shoal::meta {
 namespace {
 
 const size_t kQuestionsInBatch = TestCap<size_t>(64), kMovesInScan = TestCap<size_t>(256);
-// How many of an inode's name changes after the page are kept, and how many are read. The first one gives the old name,
-// unless it concerns another hard link. Beyond these limits, a name may stay unknown.
+// Limits on one inode's name changes that are later than the page of feed records being read: at most kLaterMoves are
+// kept, and kLaterMovesRead are read. Usually the first change reveals the old name, but it may concern another hard
+// link. Beyond these limits, the name may stay unknown.
 constexpr size_t kLaterMoves = 2 * size_t{kMostParents}, kLaterMovesRead = 16'384;
 
 bool IsSamePlace(const pb::FeedPlace& a, const pb::FeedPlace& b) {
@@ -91,8 +92,8 @@ bool PastNames::IsAnswered(const Question& question) const {
   return question.inode == top_ || question.inode == kRootInode || !node.moves.empty() || !node.live.empty();
 }
 
-// Looks for each inode's current name in the directory hash bucket in which `hints_` last saw it. If the inode is a
-// directory, first sets the question's `directory` to its current parent.
+// Looks for each inode's current name, reading only the directory entries with the name hash that `hints_` has for it.
+// If the inode is a directory, first sets the question's `directory` to its current parent.
 Status PastNames::LookUp(View& view, std::span<Question> questions) {
   for (const Question& question : questions) {
     if (!question.number) view.Want<pb::InodeRecord>(InodeKey(question.inode));
@@ -129,7 +130,7 @@ void PastNames::AddLive(InodeId inode, InodeId directory, const std::string& nam
   if (live.size() < kLaterMoves && std::ranges::none_of(live, is_known)) live.push_back(std::move(place));
 }
 
-// Reads the logged name changes of `inodes`. They often have neighbouring numbers, so one range scan serves many.
+// Reads the logged name changes of `inodes`. Their inode numbers are often adjacent, so one range scan serves many.
 Task<Status> PastNames::ReadMoves(std::set<InodeId> inodes) {
   for (const InodeId inode : inodes) {
     Node& node = nodes_[inode];
@@ -154,8 +155,9 @@ Task<Status> PastNames::ReadMoves(std::set<InodeId> inodes) {
   co_return Status();
 }
 
-// Appends a name change to `node`. A name that was both created and removed after the page is irrelevant, so such pairs
-// are dropped. Lock files made with link(2) produce them.
+// Appends a name change to `node`. If it removes a name that was created after the page's last feed record, the
+// creation and the removal are both dropped, since they affect no path in the page. Lock files made with link(2)
+// produce many such pairs.
 void PastNames::AddMove(Node& node, uint64_t number, pb::FeedMove move) const {
   auto& moves = node.moves;
   const auto later = std::ranges::upper_bound(moves, last_, {}, [](const auto& one) { return one.first; });
@@ -171,8 +173,8 @@ void PastNames::AddMove(Node& node, uint64_t number, pb::FeedMove move) const {
   if (move.has_from() || move.has_to()) moves.emplace_back(number, std::move(move));
 }
 
-// Finds the current names of `inodes` by scanning `directory`. Notes a hint for every name in it, so that later pages
-// need no scan.
+// Finds the current names of `inodes` by scanning `directory`. Caches the hash of every name that it passes in
+// `hints_`, so that later reads of the feed need no scan.
 Task<Status> PastNames::Search(InodeId directory, std::set<InodeId> inodes) {
   std::vector<std::pair<InodeId, std::string>> found;
   auto note = [&](InodeId, const pb::DentryRecord& entry) {
@@ -192,7 +194,7 @@ const pb::FeedPlace* PastNames::PlaceAt(InodeId inode, InodeId directory, uint64
   const auto found = nodes_.find(inode);
   if (found == nodes_.end()) return nullptr;
   const auto& moves = found->second.moves;
-  std::vector<const pb::FeedPlace*> later;  // names that the inode did not have yet
+  std::vector<const pb::FeedPlace*> later;  // names that the inode gained only after record `number`
   const auto fits = [&](const pb::FeedPlace& place) {
     return (!directory || place.directory() == directory.value) && (name.empty() || place.name() == name) &&
            std::ranges::none_of(later, [&](const pb::FeedPlace* one) { return IsSamePlace(*one, place); });

@@ -14,8 +14,8 @@
 
 namespace shoal::meta {
 
-// Remembers the directory hash bucket in which each inode's name was last seen. An inode does not store its name, so
-// without a hint its whole directory must be searched. A hint may be wrong. Owner: FeedReader; any thread.
+// Caches, for each inode, the hash of the name under which it was last seen. An inode does not store its name, so
+// without this hint its whole directory must be searched for it. A hint may be wrong. Owner: FeedReader; any thread.
 class NameHints {
  public:
   explicit NameHints(const FileSystem& file_system) : seed_(file_system.hash_seed), bits_(file_system.hash_bits) {}
@@ -43,7 +43,7 @@ class PastNames {
   // A path at the time of a change.
   struct Path {
     std::optional<std::string> text;  // relative to the feed's directory; nullopt if unknown
-    bool visible = true;              // the caller could list all directories on the way, and still can
+    bool visible = true;  // the caller was allowed to list every directory of the path at that time, and still is
   };
 
   // `preferred` is the name to report for a file with several hard links in one directory. It may be empty.
@@ -54,7 +54,8 @@ class PastNames {
   // Reads what PathOf needs for `records`, which must be ascending. The paths are correct only if none of the records
   // has expired when this finishes.
   Task<Status> Load(std::span<const NumberedRecord> records);
-  // Returns the path of `place`, which must belong to `numbered`, one of the records passed to Load.
+  // Returns the path that `place` (a directory and a name) had when the feed record `numbered` was made. `place` must
+  // be a field of that record, which must have been passed to Load.
   Path PathOf(const NumberedRecord& numbered, const pb::FeedPlace& place) const;
 
  private:
@@ -62,12 +63,12 @@ class PastNames {
     // The inode's renames, links and unlinks since the page's first record, each with its feed record's number.
     std::vector<std::pair<uint64_t, pb::FeedMove>> moves;
     std::vector<pb::FeedPlace> live;  // its current names, as far as they were looked up
-    size_t later = 0;                 // how many name changes after the page were read
-    bool cut = false;                 // there are too many later name changes to keep
+    size_t later = 0;                 // how many of its name changes after the page's last record were read
+    bool cut = false;                 // it has too many name changes after the page, so the rest were ignored
     bool listable = true;
   };
-  // A name to look up: that of `inode` in `directory` at the time of record `number`. Without `number`, `inode` is a
-  // directory whose names are wanted for the whole page.
+  // A name to look up: the name that `inode` had in `directory` at the time of feed record `number`. If `number` is
+  // unset, `inode` is a directory, and its name is wanted at the time of each record of the page.
   struct Question {
     InodeId inode;
     InodeId directory{};

@@ -23,15 +23,18 @@ constexpr Duration kLargestClockStep = 10min;
 struct Spot {
   struct Feed {
     uint64_t id = 0;
-    uint64_t until = 0;  // if not 0, the directory has been moved out of the feed's tree (FormerFeed)
-    int gates = 0;       // how many of the Spot's `gates` (directory permissions) are in the feed's tree
+    // If not 0, the directory was moved out of the feed's tree, and only records numbered below this concern it.
+    uint64_t until = 0;
+    // How many leading entries of Spot::gates (the permissions of the directory and its ancestors) belong to
+    // directories inside the feed's tree.
+    int gates = 0;
   };
   InodeId directory;
   std::vector<Feed> feeds;
   Gates gates;
 
-  // Returns the entry for feed `id`, or null. Prefers one that says the directory is in the feed, and otherwise the one
-  // for its latest departure.
+  // Returns this directory's entry for change feed `id`, or null. There may be several if it has moved in and out of
+  // the feed's tree: an entry for being inside now wins, else the entry for the latest move out.
   const Feed* Find(uint64_t id) const {
     const Feed* best = nullptr;
     for (const Feed& feed : feeds) {
@@ -46,7 +49,7 @@ struct Spot {
 struct NameChange {
   struct Side {
     Spot spot;
-    const std::string* name = nullptr;  // null: there is no such side
+    const std::string* name = nullptr;  // null in `from` for a new name, and in `to` for a removal
   };
   InodeId inode;
   uint32_t type = 0;
@@ -246,8 +249,8 @@ bool HasNewAttributes(const View& view, const RecordChange& change, const std::v
 }
 
 // Returns whether `file`, whose parent directories are unknown, may belong in the change feed of directory `top`.
-// Assumes so, unless `top` is inside a directory to which a client key is confined, and the file's quota ids show that
-// it is outside.
+// Returns false only if `top` is in a subtree to which a client key is confined, and the file is not charged to that
+// subtree's quota, which proves that it is outside.
 Result<bool> MayBeInFeed(View& view, const pb::InodeRecord& file, InodeId top) {
   TRY_ASSIGN(const Quotas quotas, QuotasIn(view, top));
   return std::ranges::all_of(quotas, [&](uint64_t id) {

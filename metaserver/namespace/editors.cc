@@ -48,8 +48,8 @@ bool IsOther(const View& view, const pb::Editor& editor) {
   return editor.uid() != view.actor()->uid() && editor.since() > view.areas().snapshots().begin()->first;
 }
 
-// Returns the users other than the current one who edited the entry's file since the oldest snapshot. For a directory,
-// returns the editors of what was removed from it.
+// Returns the users, other than the operation's user, who edited the entry's file since the oldest snapshot. If the
+// entry is a directory, returns the users who edited files that were removed from it.
 Result<std::vector<pb::Editor>> OtherEditors(View& view, const pb::DentryRecord* entry) {
   std::vector<pb::Editor> others;
   if (!entry) return others;
@@ -61,8 +61,8 @@ Result<std::vector<pb::Editor>> OtherEditors(View& view, const pb::DentryRecord*
   return others;
 }
 
-// Records in `directory` that `editor` edited a file whose name has been removed from hash bucket `bucket`. If the list
-// overflows, it is reduced to the most recent users, who are then treated as editors of every removed name.
+// Records in `directory` that `editor` edited a file whose name, with hash `bucket`, has been removed. If the list gets
+// too long, only the most recent users are kept, and they then count as editors of every removed name.
 void AddFormerEditor(uint64_t bucket, const pb::Editor& editor, pb::InodeRecord* directory) {
   auto* former = directory->mutable_former_editors();
   former->Add()->set_bucket(bucket);
@@ -120,8 +120,9 @@ Status PassOnEditors(View& view, const Key& key, const pb::DentryBucket* before,
   return {};
 }
 
-// Programs save a file by replacing its name, so undo attributes a removal to the last user who removed the name. A
-// different user who removed it earlier is remembered as an editor of the next file of that name.
+// Programs often save a file by removing and re-creating its name, so a name may be removed many times after a
+// snapshot. Undo attributes the removal to the last user who did so. If a different user removed the name before, that
+// user is recorded as an editor of the next file of that name.
 Status NoteRemover(View& view, const Key& key) {
   TRY_ASSIGN(const pb::VersionList* list, view.Get<pb::VersionList>(VersionsKey(key)));
   if (!list || list->versions().empty()) return {};

@@ -9,8 +9,8 @@
 
 namespace shoal::meta {
 
-// Returns the users who edited inode `id`. For a removed directory, returns those whose work other users removed from
-// it. Call inside a metadata operation.
+// Returns the users who edited inode `id`. For a removed directory, returns the users who had edited files in it that
+// somebody else then removed. Call inside a metadata operation.
 Result<std::vector<pb::Editor>> EditorsOf(View& view, InodeId id);
 
 // The following functions are called at the end of an operation, by KeepVersions. Their `before` argument is the
@@ -20,11 +20,11 @@ Result<std::vector<pb::Editor>> EditorsOf(View& view, InodeId id);
 // known user (view.actor()).
 void FillEditor(const View& view, pb::Editor* editor);
 void NoteEdit(View& view, InodeId id, const pb::InodeRecord* before, pb::InodeRecord* now);
-// Records the operation's user as the editor of a directory bucket. A name that merely passes to another file keeps its
-// old timestamp.
+// Records the operation's user and time in `now`, a record that holds the directory entries with one name hash. If the
+// number of entries is unchanged, as when a name passes to another file, the earlier time is kept.
 void NoteNaming(const View& view, const pb::DentryBucket* before, pb::DentryBucket* now);
-// When a name leaves the directory bucket `key`, passes its file's editors to the next file of that name. `now` is null
-// if the bucket was deleted.
+// Call when the directory entries in record `key` change. If a name was removed or replaced, the next file of that name
+// inherits the list of users who edited the old file. `now` is null if the record was deleted.
 Status PassOnEditors(View& view, const Key& key, const pb::DentryBucket* before, const pb::DentryBucket* now);
 // Records which user's operation has deleted `key`, a record that holds some of a directory's entries. Call it after
 // the record's old version has been saved for snapshots.

@@ -34,12 +34,13 @@ Result<bool> IsInRoot(View& view, const pb::Caller& caller, InodeId id) {
   if (!inode) return false;
   const InodeId top(view.snapshot() ? view.areas().snapshots().at(view.snapshot()).area() : caller.root());
   if (id == top) return true;
-  // The inode's current parents are unknown. If the caller is confined to a mount's directory, there is no quota id to
-  // check, so use the inode's last parent. That is safe because such clients may not choose inode numbers
-  // (sessions/confinement.cc), and so can't reuse that parent's.
+  // The inode has no name, or its parents are unknown. A caller that is confined to its mounted directory, and not by
+  // its key, has no quota id that marks its subtree, so check the inode's last parent. That is safe because such a
+  // client may not choose inode numbers (sessions/confinement.cc), and so can't give that parent's number to another
+  // directory.
   if (!IsPlaced(*inode) && caller.mounted_root()) return WasWithin(view, InodeId(inode->parent()), top);
-  // Check the inode's quota ids, not its last parent: a client may since have given that parent's number to a directory
-  // of its own.
+  // For an inode without known parents, check the quotas that it is charged to. Its last parent can't be trusted: a
+  // client may since have reused that inode number for a directory of its own.
   if (!IsPlaced(*inode)) return WasInRoot(view.areas(), caller, *inode);
   TRY_ASSIGN(bool within, IsWithin(view, InodeId(inode->parent()), top));
   for (int i = 0; !within && i < inode->other_parents_size(); ++i) {

@@ -20,8 +20,8 @@ uint64_t Left(uint64_t limit, int64_t used) { return limit - std::min<uint64_t>(
 
 std::optional<int64_t> FullIn(const pb::QuotaRecord& quota, int64_t now_ns) {
   if (quota.counting()) return std::nullopt;
-  // Samples are taken only when the usage changes. So if the newer sample is old, measure from it instead of the older
-  // one.
+  // Growth is normally measured from the older of two usage samples. But samples are taken only when the usage changes,
+  // so after an idle interval both are old; use the newer one then.
   const bool idle = Duration(now_ns - quota.newer().time_ns()) >= kSampleEvery;
   const pb::UsageSample& then = idle ? quota.newer() : quota.older();
   const auto elapsed = static_cast<double>(now_ns - then.time_ns());
@@ -71,7 +71,8 @@ void FillAreaInfo(const AreaTable& areas, InodeId directory, int64_t now_ns, pb:
 
 void RollSamples(pb::QuotaRecord* quota, int64_t now_ns) {
   if (const Duration age(now_ns - quota->newer().time_ns()); age >= 2 * kSampleEvery) {
-    RestartSamples(quota, now_ns - kSampleEvery.count());  // the usage was the same one interval ago
+    // The usage has not changed for at least one sampling interval, so record it as a sample from one interval ago.
+    RestartSamples(quota, now_ns - kSampleEvery.count());
   } else if (age >= kSampleEvery) {
     *quota->mutable_older() = quota->newer();
     TakeSample(quota->usage(), now_ns, quota->mutable_newer());

@@ -19,7 +19,8 @@ void OwnStorage::ApplyTo(pb::InodeRecord* inode) const {
 Result<OwnStorage> OwnStorageInSnapshot(View& view, const pb::InodeRecord& inode) {
   TRY_ASSIGN(const pb::InodeRecord* parent, view.GetInode(InodeId(inode.parent())));
   if (!parent) return OwnStorage{inode.copies(), inode.policy()};
-  pb::Storage inherited;  // in a directory's record, 0 means the root's setting
+  // What the inode would have inherited from its parent. In a directory's record, 0 stands for the root's setting.
+  pb::Storage inherited;
   if (S_ISDIR(inode.mode()) && inode.parent() != kRootInode.value) {
     inherited.set_copies(parent->copies());
     inherited.set_policy(parent->policy());

@@ -29,8 +29,8 @@ Result<InodeId> TrashAreaOf(View& view, InodeId directory) {
   return found;
 }
 
-// Returns whichever of `area` and `earlier` has the trash with the longer retention time. `earlier` is ignored if its
-// trash is empty.
+// `area` and `earlier` are directories that have a trash. Returns the one whose trash keeps entries longer, but never
+// `earlier` if its trash is empty.
 InodeId LongerKept(const AreaTable& areas, InodeId area, InodeId earlier) {
   const Area *one = areas.Find(area), *other = areas.Find(earlier);
   if (!other || other->record.trash().names() == 0) return area;
@@ -44,7 +44,8 @@ Status KeepInTrash(View& view, InodeId directory, std::string_view name, InodeId
   TRY_ASSIGN(const pb::InodeRecord* parent, view.GetBefore<pb::InodeRecord>(InodeKey(directory)));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   TRY_ASSIGN(InodeId area, TrashAreaOf(view, directory));
-  // Keep a removed directory at least as long as the entries removed from it, which could not be found without it.
+  // A removed directory must stay in the trash at least as long as the files removed from it, which can't be found
+  // without it. So use their trash if it keeps entries longer.
   area = LongerKept(view.areas(), area, InodeId(inode->trash().area()));
   if (!area) return {};
   Gates gates;

@@ -11,8 +11,8 @@ namespace shoal::meta {
 // directories that it or an ancestor has left.
 class Viewers {
  public:
-  // The snapshots of directory `area` (0: of any directory) with numbers up to `newest`. That snapshot may have been
-  // deleted since.
+  // The snapshots of directory `area` (0: of any directory) with numbers up to `newest`. Snapshot `newest` itself may
+  // have been deleted.
   struct Range {
     InodeId area;
     uint64_t newest = 0;
@@ -25,14 +25,17 @@ class Viewers {
   // extents are still being freed.
   static Result<Viewers> Before(View& view, InodeId id);
 
-  const std::vector<Range>& ranges() const { return ranges_; }  // the nearest ancestor first
-  // Returns whether any of these snapshots, even a deleted one, has a number of at least `since`, and so contained a
-  // record that was last changed before snapshot `since`.
+  // Returns the snapshots as one range per snapshotted directory, the inode's nearest ancestor first.
+  const std::vector<Range>& ranges() const { return ranges_; }
+  // Returns whether any of these snapshots, even a deleted one, has contained a record's current value. `since` is the
+  // number of the first snapshot taken after that value was written.
   bool HaveSeen(uint64_t since) const;
-  // Returns the newest of these snapshots that still exists and has a number of at least `since`, or 0. That snapshot
-  // stores the old value when a record with this `since` changes.
+  // Returns the snapshot that must keep a record's old value when the record changes: the newest of these snapshots
+  // that still exists and has a number of at least `since` (the first snapshot taken after that value was written).
+  // Returns 0 if there is none.
   uint64_t HolderOf(const AreaTable& areas, uint64_t since) const;
-  // Adds to `former` the snapshot ranges that this object has and `now` lacks, that is, those that the inode has left.
+  // Call when an inode moves, on its snapshots before the move; `now` has those after it. Adds to `former` the ranges
+  // of snapshots of the directories that the inode has left.
   void KeepLeft(const Viewers& now, Stored* former) const;
 
  private:
@@ -42,8 +45,9 @@ class Viewers {
   std::vector<Range> ranges_;
 };
 
-// Returns whether a clone or a snapshot has ever used the chunk of this live extent. If so, it must not be written
-// again, since a metadata backup may still have that snapshot. Call inside a metadata operation.
+// Returns whether a clone or a snapshot has ever shared the chunk of this extent of a live file. Such a chunk must
+// never be written again, even after the snapshot is deleted, because restoring a metadata backup may bring the
+// snapshot back. Call inside a metadata operation.
 Result<bool> IsSealed(View& view, InodeId file, const pb::ExtentRecord& extent, const pb::ChunkRecord& chunk);
 // Returns whether an existing snapshot sees the extent, so that changing it saves the old version.
 Result<bool> IsKeptBySnapshot(View& view, InodeId file, const pb::ExtentRecord& extent);

@@ -23,8 +23,8 @@ const int kMaxFailures = TestCap<int>(1000);  // a call returns once it has this
 constexpr size_t kMaxPath = 2000;  // bytes of a path in a failure report; a longer one loses its leading components
 constexpr Duration kPartTime = 500ms;
 
-// The result of removing some names from one directory, in order. `removed` covers all of them, or those before a
-// subdirectory that must be emptied first.
+// The result of removing a list of names from one directory, in order. `removed` has one status per name, but stops
+// before the first subdirectory that must be emptied first (`below`).
 struct Outcome {
   std::vector<Status> removed;
   InodeId below;  // the subdirectory to empty first, or 0
@@ -175,7 +175,8 @@ Task<Status> TreeRemover::Step() {
     level->place.set_failed(true);
     if (!level->names.empty()) {
       level->names.pop_front();
-    } else {  // resumed from an earlier call, with no names read yet: skip the failed one
+    } else {
+      // This call resumed an earlier one and has read no names here yet. Step past the subdirectory that failed.
       level->place.set_cookie(level->place.cookie() + 1);
     }
   } else {
@@ -186,7 +187,7 @@ Task<Status> TreeRemover::Step() {
 
 Task<Status> TreeRemover::Execute(FunctionRef<Status(View&)> remove, const Outcome* outcome) {
   const auto act = [&](View& view) {
-    // Attribute the removal to the original caller, whose session gives change feeds the client's host and key.
+    // Attribute the removal to the original caller, so that change feeds record that client's host and key name.
     view.ActFor(&request_.caller());
     return remove(view);
   };

@@ -19,7 +19,7 @@ class Copysets {
  public:
   using Index = uint16_t;  // a server's position in the constructor's list
   using Fits = std::function<bool(Index)>;
-  static constexpr size_t kMostServers = UINT16_MAX;  // further servers are in no ring
+  static constexpr size_t kMostServers = UINT16_MAX;  // servers beyond this number get no replicas
 
   Copysets() = default;
   // Builds the rings. `servers` is all servers of the cluster, live or not, in any order.
@@ -28,10 +28,10 @@ class Copysets {
   static size_t RingsFor(size_t servers);
   size_t rings() const { return rings_; }
 
-  // Returns candidates for another replica of a chunk that remains on the servers `staying`. They are the servers
-  // accepted by `fits` that lie between those in their ring, or else the nearest on either side. A greater `depth`
-  // admits more distant ones. If `staying` is empty, returns all that fit. The result is empty only if none fits.
-  // `fits` is not called for `staying`.
+  // Returns candidates for another replica of a chunk that remains on the servers `staying`. Takes the ring in which
+  // the `staying` servers are closest together, and returns the servers between them that `fits` accepts, or else the
+  // nearest accepted one on either side. A greater `depth` admits more distant servers. If `staying` is empty, returns
+  // all that fit. The result is empty only if none fits. `fits` is not called for `staying`.
   //
   // For a move, `fits` should test only rack, host and class, and accept the replica's current server; choose by free
   // space from the result. If `fits` also tested free space, any server could become a neighbour.

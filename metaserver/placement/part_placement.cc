@@ -16,7 +16,7 @@ PartSites::PartSites(const std::vector<PartSite>& sites) {
   SiteMap by_id;
   MachineCounts machines;
   std::set<std::string> racks;
-  std::set<std::pair<std::string, std::string>> seen;  // class and machine
+  std::set<std::pair<std::string, std::string>> seen;  // pairs of storage class and machine that are already counted
   for (const PartSite& site : sites) {
     by_id.emplace(site.server, site);
     if (site.counts) racks.insert(site.rack);
@@ -101,8 +101,8 @@ std::vector<const PlacementCandidate*> PartSites::Takers(const std::vector<Place
     if (!site || !Suits(*site, storage_class) || std::min(c.free, c.best_disk) <= room) continue;
     if (!machines.contains(site->host) && in_rack[site->rack] < per_rack) takers.push_back(&c);
   }
-  // A lost part is rebuilt from the others, so avoid servers that can't connect to `others`, unless no other server is
-  // left.
+  // Rebuilding a part reads the chunk's other parts, so avoid servers that can't connect to their servers (`others`),
+  // unless that leaves no candidate.
   auto is_apart = [&](const auto* c) { return std::ranges::find_first_of(c->apart, others) != c->apart.end(); };
   if (!std::ranges::all_of(takers, is_apart)) std::erase_if(takers, is_apart);
   return takers;
@@ -135,8 +135,8 @@ std::optional<ServerId> PartSites::PlaceOne(const std::vector<PlacementCandidate
   return std::nullopt;
 }
 
-// Treats the parts of x bytes as k+m replicas of x/k bytes, which must be on different machines. For the rack limit,
-// each rack is split into as many equal places as it may hold parts.
+// Storing x bytes as k+m parts takes the same space as k+m replicas of x/k bytes on different machines, so this reuses
+// the computation for replicas. To apply the limit of n parts per rack, it treats each rack as n equal machines.
 uint64_t PartSites::CodedSpace(const std::vector<SpaceShare>& shares, const PartRules& rules) const {
   auto limited_by = [&](std::string PartSite::*domain, uint32_t places_in_each) -> uint64_t {
     std::map<std::pair<std::string_view, uint32_t>, uint32_t> places;
@@ -149,7 +149,8 @@ uint64_t PartSites::CodedSpace(const std::vector<SpaceShare>& shares, const Part
         split.push_back({place, share.pool, share.bytes / places_in_each, share.pool_bytes});
       }
     }
-    const uint32_t parts = rules.shape.parts();  // `places` may be fewer than this while machines are down
+    // While machines are down, `places` may have fewer entries than `parts`; the result is scaled down to match.
+    const uint32_t parts = rules.shape.parts();
     return UsableSpace(split, parts) / parts * std::min<uint64_t>(places.size(), parts) * rules.shape.k;
   };
   const uint32_t per_rack = rules.less_safe ? rules.shape.parts() : RackLimit(rules);

@@ -7,9 +7,9 @@
 namespace shoal {
 namespace {
 
-// The number of rings (hashed orders of all servers) that each supply a candidate for a chunk's first and second
-// server. It is one more than BestOfFew's sample, to make up for each later server being chosen from only two ring
-// neighbours.
+// How many candidates are compared for a chunk's first server, and for its second. Each comes from a different ring (a
+// hashed order of all servers). Later servers are chosen from only two ring neighbours, which balances less well, so
+// this is one more than the sample size of BestOfFew.
 constexpr size_t kRingDraws = 4;
 
 template <typename T>
@@ -17,7 +17,7 @@ bool IsAmong(const std::vector<T>& all, const T& one) {
   return std::find(all.begin(), all.end(), one) != all.end();
 }
 
-// Returns whether `distinct` has a label that is not in `used`. It has no duplicates, so the search ends within
+// Returns whether `distinct` has a label that is not in `used`. `distinct` has no duplicates, so the search ends within
 // used.size() + 1 steps.
 bool HasUnused(const std::vector<uint32_t>& distinct, const std::vector<uint32_t>& used) {
   return std::ranges::any_of(distinct, [&](uint32_t label) { return !IsAmong(used, label); });
@@ -67,12 +67,13 @@ class Placer::Chain {
     return true;
   }
 
-  const Group& used() const { return used_; }  // may list a rack or host more than once
+  // Returns the chunk's servers so far, with their racks and hosts. A rack or host may be listed more than once.
+  const Group& used() const { return used_; }
   const std::vector<ServerId>& chosen() const { return chosen_; }
 
  private:
-  // Collects one candidate from each of a few rings: the next suitable server after the chunk's only server or, if it
-  // has none yet, after a random one.
+  // Collects one candidate from each of a few rings (hashed orders of all servers). It is the next suitable server in
+  // the ring after the chunk's only server or, if the chunk has no server yet, after a random server.
   void DrawRings(const Copysets::Fits& fits) {
     const Copysets& copysets = placer_.copysets_;
     const size_t first = rng_() % copysets.rings();
@@ -155,8 +156,9 @@ Placer::Label Placer::ClassLabel(std::string_view storage_class) const {
   return found == classes_.end() ? static_cast<Label>(classes_.size()) : found->second;
 }
 
-// Adds one server, trying the combinations of spread (new rack, new host, any) and class from best to worst. Skips a
-// combination that no open server offers, since the search would walk a whole ring in vain.
+// Adds one server to `chain`. Tries a rack without a replica first, then a host without one, then any server; at each
+// step, `storage_class` before other classes. Skips a step if no server that accepts replicas could satisfy it, since
+// the search would visit all servers in vain.
 bool Placer::AddReplica(std::string_view storage_class, Chain* chain) const {
   const Label wanted = ClassLabel(storage_class);
   const Group& used = chain->used();
@@ -191,7 +193,8 @@ std::vector<ServerId> Placer::Replicas(const Facts& facts, const std::vector<Ser
   };
   std::vector<ServerId> chosen = pick(ServerId());
   if (chosen.size() >= count) return chosen;
-  // A chosen server that can't connect to many others may have excluded them. So retry without each such server.
+  // Too few servers were found, perhaps because a chosen server can't connect to the remaining candidates. So retry,
+  // each time without one chosen server that has a broken link.
   for (const ServerId server : chosen) {
     if (std::ranges::none_of(ids_, [&](ServerId other) { return facts.apart(server, other); })) continue;
     std::vector<ServerId> others = pick(server);

@@ -1,4 +1,4 @@
-// Placer: chooses servers for a chunk among neighbours in the copyset rings, examining only a few.
+// Placer: chooses servers for a chunk. It examines only a few: neighbours in hashed orders of all servers (copysets.h).
 #pragma once
 
 #include <map>
@@ -45,8 +45,8 @@ class Placer {
   // two that can't connect to each other. Deterministic for a given state of `rng`.
   std::vector<ServerId> Replicas(const Facts& facts, const std::vector<ServerId>& existing, size_t count,
                                  std::string_view storage_class, std::mt19937_64& rng) const;
-  // Chooses servers for `count` more parts of a chunk that is on `others`. Returns fewer rather than break a rule;
-  // PartSites decides about exceptions.
+  // Chooses servers for `count` more erasure-coded parts of a chunk that has parts on `others`. Returns fewer servers
+  // if no more meet `needs` on separate machines. Only PartSites relaxes those rules.
   std::vector<ServerId> Parts(const Facts& facts, const std::vector<ServerId>& others, size_t count,
                               const PartNeeds& needs, std::mt19937_64& rng) const;
 
@@ -63,7 +63,7 @@ class Placer {
   class Chain;
 
   std::optional<Index> IndexOf(ServerId server) const;
-  // Returns the number of a storage class. An unknown class gets a number that no server has.
+  // Returns the Label for a storage class name. An unknown class gets a Label that no server has.
   Label ClassLabel(std::string_view storage_class) const;
   bool AddReplica(std::string_view storage_class, Chain* chain) const;
 
@@ -72,7 +72,8 @@ class Placer {
   std::vector<Labels> labels_;
   std::map<std::string, Label, std::less<>> classes_;
   Group open_;
-  std::vector<Group> open_by_class_;  // plus an empty group at the end, for unknown classes
+  // The servers that accept replicas, indexed by storage class Label. An empty last group serves unknown classes.
+  std::vector<Group> open_by_class_;
 };
 
 // Chooses up to `count` servers for new replicas with a temporary Placer that knows only the servers in `all`.

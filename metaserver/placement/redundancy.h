@@ -14,17 +14,17 @@ namespace shoal::meta {
 // The state of a replica's server, from the best to the worst.
 enum class Presence : uint8_t {
   kLive,
-  kSuspect,  // it does not answer, but may still serve under its lease
-  kDead,     // down, but expected back: its grace period or its maintenance is not over
-  kGone,     // down and no longer expected back, though it may return
+  kSuspect,  // the server does not answer, but its lease may not have expired, so it may still serve
+  kDead,     // down, but expected back: only briefly absent so far, or in maintenance
+  kGone,     // down for so long that its replicas are replaced, though it may still return
   kRemoved,  // removed from the cluster, and not allowed to return
 };
 
 // The state of a replica's data, from the best to the worst.
 enum class Integrity : uint8_t {
   kGood,
-  kDamaged,  // some blocks are damaged; the replica is repaired in place
-  kBad,      // it is of no use, and has to be replaced
+  kDamaged,  // some blocks are corrupt; the replica can be repaired in place
+  kBad,      // the whole replica is unusable, and has to be replaced
 };
 
 // The state of one replica's server and of its data.
@@ -65,31 +65,35 @@ class Redundancy {
     return {record, [](const pb::ReplicaRecord&) { return ReplicaFacts(); }};
   }
 
-  uint32_t wanted() const { return wanted_; }  // at least 1
-  uint32_t needed() const { return needed_; }  // to read: one replica, or k parts
+  uint32_t wanted() const { return wanted_; }  // Returns how many replicas or parts the chunk should have; at least 1.
+  // Returns how many are needed to read the chunk: one replica, or k erasure-coded parts.
+  uint32_t needed() const { return needed_; }
   uint32_t recorded() const { return recorded_; }
   // Returns the number of recorded replicas that are not lagging, that is, have not missed a recovery.
   uint32_t current() const { return recorded_ - lagging_; }
   // Returns the number of up-to-date replicas whose servers are live, or silent but not yet declared dead.
   uint32_t present() const { return On(Presence::kSuspect); }
-  // Good replicas on live servers.
+  // Returns the number of undamaged, up-to-date replicas on live servers.
   uint32_t good() const { return AtLeast(Presence::kLive, Integrity::kGood); }
   // Returns the number of replicas on live servers that are good or have only some damaged blocks.
   uint32_t serving() const { return AtLeast(Presence::kLive, Integrity::kDamaged); }
-  // Returns the number of replicas that are not bad, missed no recovery, and whose servers are up or expected back.
+  // Returns the number of up-to-date replicas that are intact or repairable, on servers that are up or expected back.
   uint32_t expected() const { return AtLeast(Presence::kDead, Integrity::kDamaged); }
-  // Returns the number of usable replicas whose servers may still return. With fewer than needed(), the chunk is lost.
+  // Returns the number of intact or repairable replicas on servers that have not been removed from the cluster. With
+  // fewer than needed(), the chunk is lost.
   uint32_t remaining() const { return AtLeast(Presence::kGone, Integrity::kDamaged); }
   // Returns how many more servers may fail with the chunk still readable. Negative if too few good replicas are left.
   int tolerance() const { return static_cast<int>(good()) - static_cast<int>(needed_); }
 
   // Returns whether live servers have enough replicas or parts to read the chunk, though some blocks may be damaged.
   bool readable() const { return serving() >= needed_; }
-  // Returns whether a recovery has enough usable replicas, on servers that are not dead, to ask or to wait for.
+  // Returns whether a recovery of the chunk can be attempted: servers that are not declared dead have enough intact or
+  // repairable replicas to read it, or an outdated replica that can be brought up to date.
   bool recoverable() const { return AtLeast(Presence::kSuspect, Integrity::kDamaged) >= needed_ || can_catch_up_; }
-  // Returns whether a replica that missed a recovery can be brought up to date: it is not bad, and its server is back.
+  // Returns whether some replica that missed a recovery can now be brought up to date: its server is back, and its data
+  // is intact or repairable.
   bool can_catch_up() const { return can_catch_up_; }
-  // The server of some replica is not live, and is expected back.
+  // Returns whether some replica's server is down or silent, but expected back.
   bool awaits_server() const { return On(Presence::kDead) > On(Presence::kLive); }
 
   // Whether the chunk can be written. A write goes through all replicas, and needs at least `min_copies` of them.
@@ -98,7 +102,7 @@ class Redundancy {
     // A recovery must first update or exclude the replicas that missed a recovery or whose servers are dead; or the
     // chunk is erasure-coded and must first be turned back into replicas.
     kAfterRecovery,
-    kAfterRepair,  // there are too few replicas
+    kAfterRepair,  // fewer than `min_copies` replicas are up to date, so repair must add some first
   };
   Writable writable(uint32_t min_copies) const {
     if (needed_ > 1 || present() < current() || can_catch_up_) return Writable::kAfterRecovery;
@@ -108,8 +112,8 @@ class Redundancy {
 
   // Returns how many copies repair has to make. Replicas on servers that are expected back do not count as missing.
   uint32_t missing() const { return wanted_ - std::min(wanted_, expected()); }
-  // Returns whether at most one copy is missing and the record also lists replicas that missed a recovery or whose
-  // servers are not expected back. The next copy then replaces those in the record.
+  // Returns whether adding one more copy will drop other replicas from the chunk's record, namely those that missed a
+  // recovery or whose servers are not expected back. True if there are such replicas and at most one copy is missing.
   bool next_copy_displaces() const { return missing() <= 1 && On(Presence::kDead) < recorded_; }
 
   // Returns the number of recorded replicas beyond the wanted number, whatever their health.
@@ -134,13 +138,13 @@ class Redundancy {
     }
     return n;
   }
-  // Returns the number of replicas, good or bad, whose server state is at least as good as `presence`.
+  // Returns the number of replicas, whatever the state of their data, whose server state is `presence` or better.
   uint32_t On(Presence presence) const { return AtLeast(presence, Integrity::kBad); }
 
   uint32_t wanted_, needed_, recorded_;
   uint32_t lagging_ = 0;
   bool can_catch_up_ = false;
-  std::array<std::array<uint32_t, 3>, 5> counts_{};  // by Presence and Integrity
+  std::array<std::array<uint32_t, 3>, 5> counts_{};  // number of replicas, indexed by Presence and Integrity
 };
 
 }  // namespace shoal::meta

@@ -5,11 +5,12 @@
 
 namespace shoal {
 
-// Returns the new PlacementCandidate::latest (the place in the round-robin order) of a server that has just received
-// the cluster's `placed`th new replica. Placement offers some servers more often than others, so a server that has
-// received more than its share waits correspondingly longer for the next replica.
+// New replicas go to the servers in roughly round-robin order. Returns a server's new position in that order
+// (PlacementCandidate::latest; lower is chosen sooner) after it has received the cluster's `placed`th new replica. A
+// server that has received more than its share moves correspondingly further back.
 constexpr uint64_t NextTurn(uint64_t latest, uint64_t placed, uint64_t servers) {
-  constexpr uint64_t kMostRoundsAhead = 8;  // in a round, each server gets one new replica
+  // Limits how far back a server can be moved, in rounds of one new replica per server.
+  constexpr uint64_t kMostRoundsAhead = 8;
   return std::clamp(latest + servers, placed, placed + kMostRoundsAhead * servers);
 }
 

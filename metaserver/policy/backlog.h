@@ -21,7 +21,8 @@ namespace shoal::meta {
 // Why the last attempt to convert a chunk (between replicas and erasure coding) did not succeed, and when to try again.
 // It is kept in memory, because the chunk's record doesn't show it.
 struct RetryState {
-  Verdict::State state = Verdict::kWait;  // kWait or kSmall, or kConvert during a retry
+  // The state under which the chunk is counted: kWait or kSmall while it is put off, kConvert while a retry runs.
+  Verdict::State state = Verdict::kWait;
   WaitReason reason = pb::PolicyWait::FAILED;
   bool costly = false;  // the failed attempt cost the chunkservers work
   Duration pause{};

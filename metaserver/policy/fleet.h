@@ -23,9 +23,10 @@ class Fleet {
   struct Server {
     PartSite site;
     bool live = true;
-    bool takes = true;                // accepts new replicas and parts, if it has room
-    uint64_t room = UINT64_MAX;       // bytes that background work may use (SpareRoom)
-    uint64_t capacity = 0, used = 0;  // In bytes; `used` is all that is not free. Both are 0 unless `takes` is set.
+    bool takes = true;           // accepts new replicas and parts, if it has room
+    uint64_t room = UINT64_MAX;  // bytes that background work may use (SpareRoom)
+    // In bytes; `used` is all that is not free. Both are 0 if the server accepts no new data.
+    uint64_t capacity = 0, used = 0;
   };
   // The servers of one storage class, without those that are being drained, were replaced, or have been unusable for
   // long.
@@ -40,10 +41,11 @@ class Fleet {
   static Fleet Of(const Chunkservers& servers);
 
   const PartSites& sites() const { return sites_; }
-  // Returns the candidates for storing erasure-coded parts, as if all servers ran a version that supports parts.
+  // Returns the servers for placing erasure-coded parts, as if all ran a version that supports parts. Used to tell
+  // whether an upgrade would let a chunk be coded.
   const PartSites& upgraded() const { return upgraded_; }
-  // Returns the candidates for storing erasure-coded parts, with the servers that accept no new data right now marked
-  // as unable to store parts.
+  // Returns the servers for placing erasure-coded parts right now: those that accept no new data at the moment can't be
+  // chosen.
   const PartSites& present() const { return present_; }
   bool IsLive(ServerId server) const { return live_.contains(server); }
   const Class& ClassNamed(std::string_view label) const;  // an empty label means all servers

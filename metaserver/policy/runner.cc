@@ -190,7 +190,7 @@ bool PolicyRunner::Start(Job& job) {
                   .use_reserve = targets.use_reserve};
   if (scheduler_.TryStart(job.transfer)) return false;
 
-  uint64_t pace = scheduler_.rate();  // 0: no limit
+  uint64_t pace = scheduler_.rate();  // the conversion's bytes per second; 0: no limit
   for (ServerId server : targets.servers) pace = std::min(pace, scheduler_.RateTo(kConvert, server));
   job.conversion = {
       job.entry.chunk,    record.version(), record.policy(), record.copies(), verdict.next, targets.servers, pace,

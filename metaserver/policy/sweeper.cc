@@ -17,9 +17,9 @@ namespace {
 const size_t kMostDue = TestCap<size_t>(32768);
 constexpr Duration kFleetLife = 1s, kRecountTimeout = 2s, kRemindBalancer = 300s, kMovesStalled = 900s;
 constexpr Duration kCountLife = 1s, kQuickSweep = 200ms;
-// How long a hot storage class must stay full with nothing to evict before that is reported. The delay avoids false
-// alarms from uncommitted writes and replicas that are being deleted, which fill a class only briefly, and which a scan
-// of the chunk records can't see.
+// How long a storage class for new data must stay full, with no chunk that could move to the cold class, before that is
+// reported. Uncommitted writes and replicas being deleted can fill a class briefly, and a scan of the chunk records
+// can't see them; the delay avoids such false alarms.
 constexpr Duration kFullFor = 120s;
 // The minimum pause after a scan of all chunks, as a multiple of that scan's duration. kRestIfNeeded applies before a
 // required scan, and kRestIfUseful before an optional one.

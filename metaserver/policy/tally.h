@@ -21,7 +21,7 @@ WaitExplanation ExplanationOf(WaitReason reason);
 // The cluster-wide state of policy work: why all conversions or all moves wait, if they do, and how fast they run.
 struct PolicyOutlook {
   std::optional<WaitExplanation> conversions, moves;
-  double convert_speed = 1, move_speed = 1;  // Verdict::load per second
+  double convert_speed = 1, move_speed = 1;  // the speeds of conversions and of moves, in bytes per second and server
   std::string last_error;
 };
 

@@ -237,7 +237,7 @@ Task<void> Converter::DiscardUnused(std::shared_ptr<Job> job) {
   }
   while (job->building > 0 && !background_.stopping()) co_await background_.WaitForChange();
   for (const Piece& piece : job->pieces) {
-    // On failure, the leftover is found when the server's files are next compared with the records.
+    // Ignore a failed deletion: the leftover file is found when the server's files are next compared with the records.
     (void)co_await builder_.Discard(&piece.order);
     builder_.End(InstanceId(piece.order.request.instance()));
   }

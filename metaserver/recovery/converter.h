@@ -22,12 +22,14 @@ class Converter : ChunkContext {
 
   // State shared between a running conversion and its caller.
   struct Control {
-    // Set by the caller, which then calls Background::Changed. The conversion stops waiting for its builds.
+    // To cancel the conversion, set this and call Background::Changed to wake it. It then stops waiting for the
+    // chunkservers that build the new replicas or parts.
     bool cancelled = false;
-    std::vector<ServerId> frozen;  // after an error: the replicas on these servers need a recovery
-    InstanceId outvoted;           // a replica that differs from the majority
+    // After an error: the servers whose replicas may still refuse writes, until a recovery gives them a new version.
+    std::vector<ServerId> frozen;
+    InstanceId outvoted;  // a replica whose checksums differ from those of the majority, if any
   };
-  // See Recovery::Convert.
+  // Carries out `conversion`. Recovery::Convert, its only caller, documents the errors.
   Task<Status> Convert(Conversion conversion, Control* control);
   // Turns an erasure-coded chunk back into replicas for a waiting client: as many as can be placed, and at least the
   // minimum that a write needs. Errors: kNoSpace, kNotEnoughServers, kUnavailable (too few parts); kNotReady is worth
@@ -42,8 +44,8 @@ class Converter : ChunkContext {
   struct Job {
     Conversion asked;
     bool urgent = false;
-    pb::ChunkRecord record;  // as it was just after the new version was reserved
-    uint32_t version = 0;    // the new one
+    pb::ChunkRecord record;  // the chunk's record just after the new version was reserved
+    uint32_t version = 0;    // the chunk's version after the conversion
     pb::Coding coding;
     std::vector<Piece> pieces;
     size_t building = 0;

@@ -13,9 +13,9 @@
 namespace shoal::meta {
 namespace {
 
-// After the metadata is restored from a backup, a replica with a later version than its chunk's record is kept and
-// listed as "newer". Relists it as "older" now that the chunk has the data of `version`, unless the replica's version
-// is higher still.
+// After a metadata restore, a replica whose version is ahead of its chunk's record is kept, with the reason kNewer. The
+// chunk has now been recovered to the data of `version`, so this changes the reason to kOlder, unless the replica is
+// ahead of `version` too.
 Status NoteCaughtUp(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version) {
   const Key key = UnknownKey(ServerId(replica.server()), chunk, InstanceId(replica.instance()));
   TRY_ASSIGN(const pb::UnknownRecord* kept, view.Get<pb::UnknownRecord>(key));
@@ -34,7 +34,8 @@ Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::v
     const ServerEntry* entry = servers_.registry().Find(ServerId(r.server()));
     (entry && entry->marks.draining ? draining : servers).push_back(ServerId(r.server()));
   }
-  if (servers.size() > std::max(1u, copies)) servers.clear();  // all are chosen anew
+  // More servers than copies wanted: choose all of them afresh.
+  if (servers.size() > std::max(1u, copies)) servers.clear();
   size_t missing = copies > servers.size() ? copies - servers.size() : 0;
   // Skip servers that have just reported a failed or full disk to this recovery; the registry may not know that yet.
   auto is_fit = [&](const ServerEntry& entry) {
@@ -98,8 +99,9 @@ void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
   }
 }
 
-// Excludes the surplus replica that the request wants deleted, if the others suffice. It got the new version too, but
-// clients are not given its location with that version, so nobody reads it while it awaits deletion.
+// Drops from the recovery the surplus replica that the request wants deleted, if enough others remain. That replica has
+// received the new version too, but clients are not told its location any more, so nobody reads it while it awaits
+// deletion.
 void Recovery::LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const {
   if (!request.surplus) return;
   auto is_surplus = [&](const Member& m) { return m.replica.instance() == request.surplus.value; };
@@ -115,8 +117,8 @@ void Recovery::LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const
     for (Member& m : plan->members) m.left_out |= is_surplus(m);
     return;
   }
-  // The surplus replica stays. A server may have only one replica of a chunk, so exclude the extra copy if that was
-  // made on another disk of the same server.
+  // The surplus replica can't be dropped. If its replacement (`request.extra`) was made on another disk of the same
+  // server, drop the replacement instead, because a server may have only one replica of a chunk.
   bool stays = std::ranges::any_of(plan->members, [&](const Member& m) {
     return is_surplus(m) && !m.left_out && m.replica.server() == request.extra_server;
   });
@@ -129,9 +131,9 @@ void Recovery::NoteMissed(const Plan& plan, pb::ReplicaRecord* absentee) {
   absentee->set_digest(plan.digest);
 }
 
-// Updates the retired replicas (out of the chunk's replica list, not yet deleted) when the chunk's content may have
-// changed. Clearing the digest marks one as outdated. One that has taken part in no recovery since a metadata restore
-// may still be newer than the restored state, so it stays current unless the operator accepted old data.
+// Marks the chunk's retired replicas (removed from its replica list, not yet deleted) as outdated, by clearing their
+// digests, if this recovery may have changed the chunk's content. Exception: a replica that missed all recoveries since
+// a metadata restore may be newer than the restored state, so it stays usable unless the operator accepted old data.
 void Recovery::ReviseRetired(const Plan& plan, pb::ChunkRecord* record) const {
   const bool first_since_restore = plan.record.version() <= VersionFloor(life_);
   if (!plan.accept_old && !first_since_restore && !plan.restored_version) return;
@@ -187,10 +189,12 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
   changed->set_digest_changed_ns(keeps_digest ? changed->changed_ns() : 0);
   changed->set_fenced(std::ranges::any_of(replicas, Lags) && (changed->fenced() || HasSilentWriter(*changed)));
   if (ForgetLapsed(changed)) {
-    // The expired sessions may have written beyond the end of the file without committing the new size.
+    // The clients whose sessions expired may have written past the end of the file without committing the new size. So
+    // mark the chunk as possibly having such bytes (`torn`), unless it lies wholly inside the file.
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(InodeId(changed->inode())));
     const bool is_inside = changed->written() && inode && inode->size() >= (changed->index() + 1) * kChunkSize;
-    changed->set_torn(changed->torn() || !is_inside || view.areas().shares_chunks());  // a clone may end inside it
+    // A clone of the file may end inside this chunk.
+    changed->set_torn(changed->torn() || !is_inside || view.areas().shares_chunks());
   }
   if (empty) changed->clear_torn();
   if (plan.blocks) {

@@ -11,7 +11,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kFreezeTimeout = 1s;  // per call; calls are retried until the server's lease expires
+constexpr Duration kFreezeTimeout = 1s;  // per request to stop writes; retried until the server's lease expires
 constexpr Duration kVerdictWithin = 5s;  // time for two network probes of an unreachable server to fail
 
 // The time for a server to return after a kill or a cluster-wide power cut. Until then a recovery waits for it, rather
@@ -196,8 +196,8 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
   facts.reserve(plan->members.size());
   for (const Member& m : plan->members) facts.push_back(FactsOf(*plan, m));
   uint32_t must_stay = servers_.MinCopies(plan->record.copies());
-  // Replicas that can't connect to each other can't share a write chain, so some must be excluded. Lower the number
-  // that must stay by one for each other server on which repair can make a copy for the writer.
+  // Replicas that can't connect to each other can't be written together, so some must be excluded. Repair can then
+  // replace them, so lower `must_stay` by the number of other servers that could take a new copy.
   if (std::ranges::any_of(facts, &MemberFacts::apart))
     must_stay -= static_cast<uint32_t>(PlaceNeeded(servers_, HoldersOf(plan->record), must_stay - 1).size());
   RollCall call = CallRoll(facts, plan->record.written(), must_stay, plan->accept_old);
@@ -212,7 +212,9 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
   switch (call.verdict) {
     case Verdict::kStuck: {
       const Member& stuck = plan->members[call.awaited];
-      plan->untouched = false;  // other replicas may be frozen, and only a new version unfreezes them
+      // Other replicas may have stopped accepting writes, and only a new version lets them resume. So this failed
+      // recovery has left the chunk changed.
+      plan->untouched = false;
       return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} does not answer for chunk {:016x}: {}",
                                                     stuck.replica.server(), chunk.value, ToString(stuck.error)));
     }
@@ -231,7 +233,8 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
     m.left_out = call.roles[i] != RollCall::Role::kStays;
     if (std::optional<Error> why = WhyLeftOut(call.roles[i])) m.error = std::move(*why);
     if (m.left_out && m.outcome != Outcome::kDead) {
-      // The recovery may still fail and be repeated. If it succeeds, its event names the replicas that it left out.
+      // Log at debug level only: the recovery may still fail and be repeated, and if it succeeds, it logs an event that
+      // names the excluded replicas.
       LogDebug("chunk {:016x}: leaving out the replica on server {}: {}", chunk.value, m.replica.server(),
                ToString(m.error));
     }

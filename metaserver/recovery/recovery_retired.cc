@@ -41,8 +41,8 @@ void Recovery::FillRetired(const Plan& plan, pb::SetVersionRequest* request) con
   }
 }
 
-// A server may have only one replica in the record, so excludes a retired (not yet deleted) replica if its server has
-// another that stays. Relies on the record's regular replicas coming first in the plan.
+// Excludes each retired replica (one that awaits deletion) whose server has another replica in this recovery, because
+// the chunk's record may list only one per server. Requires that retired replicas come last in the plan.
 void Recovery::LeaveOutRivals(Plan* plan) {
   std::set<uint32_t> servers;
   for (Member& m : plan->members) {

@@ -7,7 +7,8 @@
 namespace shoal::meta {
 namespace {
 
-const size_t kMaxRemembered = TestCap<size_t>(10000, 8);  // chunks
+// Limit on the chunks in missing_blocks_, and in stranded_. Each is cleared when it is full.
+const size_t kMaxRemembered = TestCap<size_t>(10000, 8);
 
 }  // namespace
 
@@ -20,7 +21,7 @@ Task<Result<Recovery::Member*>> Recovery::RaiseSource(Plan* plan, const Recovery
   const bool untouched = std::exchange(plan->untouched, false);
   co_await RaiseOne(plan, request->chunk, source, nullptr);
   if (!source->raised && source->frozen.damaged() && source->error.code == ErrorCode::kCorrupt) {
-    plan->untouched = untouched;  // it refused before it changed anything
+    plan->untouched = untouched;  // the server refused the request before changing the replica
     if (missing_blocks_.size() >= kMaxRemembered) missing_blocks_.clear();
     missing_blocks_.insert(request->chunk);
     co_return Fail(ErrorCode::kUnavailable,
@@ -43,8 +44,8 @@ Task<Result<Recovery::Member*>> Recovery::RaiseSource(Plan* plan, const Recovery
   co_return source;
 }
 
-// Handles a source replica whose disk has failed or is too full to overwrite a page. It is only read: another replica,
-// preferably a fresh copy, receives its bytes and is returned as the new source.
+// Replaces a source replica whose disk has failed or is too full for a write. Copies its bytes to another replica,
+// preferably a newly made one, and returns that replica as the recovery's new source.
 Task<Result<Recovery::Member*>> Recovery::RaiseHeir(Plan* plan, const RecoveryRequest* request, Member* source) {
   const ChunkId chunk = request->chunk;
   const bool full = source->error.code == ErrorCode::kNoSpace;

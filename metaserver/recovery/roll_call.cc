@@ -6,7 +6,7 @@
 namespace shoal::meta {
 namespace {
 
-// One evaluation of CallRoll.
+// Holds the inputs and the result of one call of CallRoll, which chooses the replicas that a recovery keeps.
 class Roll {
  public:
   Roll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old)
@@ -77,11 +77,12 @@ class Roll {
     });
     size_t reached = 0;
     for (size_t j = 0; j < members_.size(); ++j) reached += members_[j].answer != Answer::kFrozen || !AreApart(i, j);
-    // If too few replicas have room, prefer the full one with the fewest writes. Otherwise a full replica would have to
-    // copy a write that it has already refused, and might be lost for lack of space.
+    // If too few replicas have free disk space (`cramped`), prefer as the source the replica on a full disk with the
+    // fewest writes. With another source, that replica would have to copy writes for which it has no space, and might
+    // be lost.
     const bool frugal = cramped && m.full && m.known;
-    // Replicas that may be old copies can agree and still be outdated, so rank them by their number of applied writes
-    // before agreement.
+    // Several replicas that may be old copies (`suspect`) can have equal content and all be outdated. So for them, the
+    // number of applied writes ranks above the number of replicas with equal content.
     const uint64_t progress = m.suspect ? m.applied : 0;
     return std::tuple(!m.suspect, m.newer, m.version, !m.in_doubt, !m.rebooted, !m.damaged, !m.failed, progress,
                       !m.impaired, m.known, agreeing, reached, frugal, frugal ? ~m.applied : m.applied);
@@ -98,8 +99,9 @@ class Roll {
     return best;
   }
 
-  // Returns whether some replica's server is dead, in a state from kJustDied to `longest`, and sets call_.awaited to
-  // that replica. With `only_current`, ignores replicas that missed a recovery.
+  // Looks for a replica on a dead server that is worth waiting for: one whose `answer` is between kJustDied and
+  // `longest`. If there is one, stores its index in call_.awaited and returns true. With `only_current`, ignores
+  // replicas that missed a recovery.
   bool Await(Answer longest, bool only_current = false) {
     const auto dead = std::ranges::find_if(members_, [=](const MemberFacts& m) {
       return m.answer >= Answer::kJustDied && m.answer <= longest && !(only_current && m.lagging);
@@ -108,9 +110,9 @@ class Roll {
     return dead != members_.end();
   }
 
-  // Returns whether the replica is suspected of being an old copy only because of its file's timestamps (as after
-  // chown), and the same is true of another with equal content. It is then treated only as possibly lacking unsynced
-  // writes.
+  // Returns whether `m` can be trusted not to be an old copy, although its file's timestamps suggest that (as after a
+  // chown). That is so if another replica is suspected for the same reason only, and has the same version and content.
+  // `m` may then still lack unsynced writes.
   bool IsVouchedFor(const MemberFacts& m) const {
     auto by_times = [](const MemberFacts& x) { return x.suspect && x.in_doubt && !x.rebooted; };
     return by_times(m) && m.digest && Count([&](const MemberFacts& other) {
@@ -130,8 +132,8 @@ class Roll {
   // Returns whether a live server's replica is missing or unreadable, and sets call_.awaited to that replica.
   bool AwaitDisk() {
     for (size_t i = 0; i < members_.size(); ++i) {
-      // A replica whose data directory has vanished is reported as failed and possibly old, though it may be current.
-      // So wait for it as for a missing one.
+      // If a replica's data directory has vanished, its server reports it as failed and as possibly an old copy, though
+      // it may be up to date. So wait for it, as for a missing replica.
       const bool vanished = Stays(i) && i != call_.source && members_[i].failed && members_[i].suspect;
       const bool absent = call_.roles[i] == Role::kBad || call_.roles[i] == Role::kMissing || vanished;
       if (!absent || (accept_old_ && !members_[i].disk_down)) continue;
@@ -148,8 +150,9 @@ class Roll {
     return Verdict::kRaise;
   }
 
-  // Decides for a chunk of which no answering server has data. A server without the replica proves that no write was
-  // acknowledged, unless it may have lost the replica in a restart or a rollback of its disk.
+  // Returns the recovery's verdict when no answering server has a replica of the chunk. An acknowledged write reaches
+  // all replicas, so a server without one proves that there was no such write, unless it may have lost the replica in a
+  // restart or a rollback of its disk.
   Verdict JudgeEmpty() {
     auto is_empty = [](const MemberFacts& m) { return m.answer == Answer::kFrozen && !m.exists; };
     if (written_ || Count(is_empty) == 0) return Verdict::kNoReplica;

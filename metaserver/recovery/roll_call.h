@@ -13,31 +13,36 @@ namespace shoal::meta {
 struct MemberFacts {
   enum class Answer {
     kFrozen,
-    kBad,       // its own server reports the replica as unusable
-    kStuck,     // its server lives, and has given no answer
-    kJustDied,  // its server died moments ago, as all do in a power cut
-    kAway,      // its server is dead, and within its grace period
-    kGone,      // its server is dead beyond its grace period, but may still return
-    kRemoved,   // its server was removed, and may not return
+    kBad,       // the replica's server reports it as unusable
+    kStuck,     // the server is not declared dead, but has not answered the request to stop writes
+    kJustDied,  // the server died moments ago, perhaps in a cluster-wide power cut, and may be right back
+    kAway,      // the server is dead, but not yet for so long that its chunks are copied elsewhere
+    kGone,      // the server has been dead for so long that its chunks are copied elsewhere, but may still return
+    kRemoved,   // the server was removed from the cluster, and is not allowed to return
   };
   Answer answer = Answer::kFrozen;
   bool starved = false;    // its server can't open files
-  bool restarted = false;  // its server was started since the chunk was made
-  bool lagging = false;    // it has missed a recovery
+  bool restarted = false;  // the replica's server has restarted since the chunk was created
+  bool lagging = false;    // the replica was absent from an earlier recovery, so it has an older version
   bool verified = false;   // it missed a recovery, but has the same checksums as the replicas that took part
-  bool newer = false;      // it has writes that the others lack despite their versions: see IsNewerThanRestored
-  bool fenced = false;     // a writing client was locked out by a recovery that this replica missed
+  // The replica has writes made after the backup from which the metadata was restored. So it is preferred as the
+  // source, even if other replicas have a higher version (IsNewerThanRestored).
+  bool newer = false;
+  // A recovery that this replica missed locked out a writing client, which won't resend its unacknowledged writes.
+  bool fenced = false;
   bool impaired = false;   // its server runs, but others cannot use it
   bool disk_down = false;  // one of its server's disks has failed, or is not mounted
   // True if a power cut would explain this replica being missing or unreadable: the chunk is not synced, and the
   // server's data directories have not been replaced or rolled back since the chunk was created.
   bool perishable = false;
-  uint64_t apart = 0;  // bit i: its server and that of replica i can't connect to each other
-  // The fields below come from the server's FreezeReplicaResponse, and are valid for kFrozen. If `verified` is set,
-  // `suspect` and `in_doubt` are false.
+  // Bit i is set if this replica's server and the server of the chunk's replica i can't connect to each other.
+  uint64_t apart = 0;
+  // The fields below are the server's answer to the request to stop writes (FreezeReplicaResponse), and are valid only
+  // for kFrozen. `suspect`: the replica may be an old copy. `in_doubt`: it may have lost unsynced writes. Both are
+  // false if `verified` is set.
   bool exists = true;
   bool suspect = false;
-  bool torn = false;  // if set, `suspect` is false
+  bool torn = false;  // has half-written blocks; if set, `suspect` is false
   bool in_doubt = false;
   bool rebooted = false;
   bool damaged = false;
@@ -52,16 +57,22 @@ struct MemberFacts {
 // A recovery's decision: whether to proceed or wait, which replica to copy from, and which replicas stay.
 struct RollCall {
   enum class Verdict {
-    kRaise,      // all that stay are made equal to the source
-    kPlaceAnew,  // no write was ever acknowledged: there is nothing to copy
+    kRaise,      // proceed: the remaining replicas get a new version, and the content of replica `source`
+    kPlaceAnew,  // no write was ever acknowledged, so choose servers for new, empty replicas
     // With the verdicts below, the recovery cannot proceed now:
-    kStuck,             // `awaited` has to answer, or to die
-    kNoReplica,         // no replica is reachable
-    kAwaitFirstWrites,  // `awaited` may have the first writes, which the others may have lost
-    kAwaitUnsynced,     // the absent replicas in `awaited` may have unsynced writes that the live ones lost
-    kAwaitSynced,       // `awaited` may have synced writes that the others lack
-    kAwaitCurrent,      // the others missed a recovery; readers may have seen unacknowledged writes only `awaited` has
-    kAwaitWitness,      // `awaited` can tell whether bad blocks of the source are half-written or corrupt
+    kStuck,      // wait until the server of replica `awaited` answers or is declared dead
+    kNoReplica,  // no replica is reachable
+    // The answering servers have no data, but may have lost it in a restart; wait for replica `awaited`.
+    kAwaitFirstWrites,
+    kAwaitUnsynced,  // the live replicas may have lost unsynced writes; wait for replica `awaited`, which may have them
+    // The live replicas may be old copies; wait for replica `awaited`, which may have later, synced writes.
+    kAwaitSynced,
+    // The live replicas missed a recovery. Wait for replica `awaited`, which took part in it: it may have
+    // unacknowledged writes that readers have already seen.
+    kAwaitCurrent,
+    // Blocks of the source replica fail their checksums. Wait for replica `awaited`, to tell by comparison whether they
+    // are half-written or corrupt.
+    kAwaitWitness,
   };
   enum class Role { kStays, kDead, kBad, kMissing, kFailed, kStarved, kImpaired, kApart };
 
@@ -69,13 +80,13 @@ struct RollCall {
   size_t source = 0;
   size_t awaited = 0;
   std::vector<Role> roles;  // one per replica, in the order of the input
-  bool doubtful = false;    // acknowledged writes may be lost
+  bool doubtful = false;    // the source replica may lack acknowledged writes, or there is no source
   bool may_be_old = false;  // the source may be an old copy, so even synced writes may be lost
-  // A block of the source that fails its checksum could be corrupt rather than half-written, and an absent replica can
-  // tell which.
+  // If a block of the source replica fails its checksum, wait for an absent replica: only a comparison with it can tell
+  // whether the block is corrupt or merely half-written.
   bool await_others = false;
-  // A block of the source that fails its checksum stays unreadable: no other replica can confirm that it is merely
-  // half-written, and there is too little evidence of a power cut.
+  // If a block of the source replica fails its checksum, treat it as corrupt instead of accepting it as half-written.
+  // Set when no other replica is left to compare with, and the source's machine has not rebooted.
   bool refuse_torn = false;
 };
 

@@ -17,28 +17,29 @@ namespace shoal::meta {
 struct LostBlocks {
   uint32_t first = 0;
   size_t count = 0;
-  std::vector<std::pair<uint32_t, uint32_t>> ranges;  // [first, last], ascending
+  std::vector<std::pair<uint32_t, uint32_t>> ranges;  // the lost blocks as inclusive ranges, in ascending order
 };
 
 // A replica or erasure-coded part that is known to be bad.
 struct BadCopy {
   ChunkId chunk;
-  bool damaged = false;  // only some blocks are known to be bad
-  bool stale = false;    // its server has an older version
-  ServerId absent_on{};  // this server lacks it, or has it on a failed disk
+  bool damaged = false;  // only some blocks are corrupt, so it can be repaired in place
+  bool stale = false;    // its version is older than the chunk's record requires
+  ServerId absent_on{};  // if not 0, the server that should have it but lacks it, or has it on a failed disk
 };
 
 // Why a missing erasure-coded part could not be rebuilt from the chunk's other parts, from the mildest to the worst.
 enum class Undecodable : uint8_t {
   kUnreachable,
   kCorrupt,
-  kHopeless,  // the rebuild fails even if the lost blocks are given up
+  kHopeless,  // the rebuild fails even when allowed to skip the blocks that it can't reconstruct
 };
 
 // The known bad replicas and lost blocks. It only stores them: BadReplicas, Recovery and PartRepairer add entries and
 // act on them. Kept in memory, so after a restart they have to be found again. Namespace thread; owner: ChunkService.
 struct KnownDamage {
-  std::map<InstanceId, BadCopy> bad;           // kept until no chunk record lists the instance
+  // Unusable or corrupt replicas and parts; each stays here while a chunk record lists it.
+  std::map<InstanceId, BadCopy> bad;
   std::map<ChunkId, LostBlocks> lost_blocks;   // blocks that are intact on no server
   std::map<ChunkId, Undecodable> undecodable;  // why the last rebuild of a part failed
   // The transaction of the last recovery in which all replicas may have lacked unsynced writes. See SyncAllResponse.
@@ -48,7 +49,8 @@ struct KnownDamage {
   bool loading = false;
   // The latest recoveries that may have lost unsynced writes, oldest first.
   std::deque<std::pair<TxnId, ChunkId>> doubts;
-  std::vector<InstanceId> healed;  // Replicas whose chunks no longer have lost blocks. BadReplicas consumes this list.
+  // Replicas whose chunks no longer have lost blocks, queued for BadReplicas to process.
+  std::vector<InstanceId> healed;
 
   void AddDoubt(ChunkId chunk, TxnId txn);
   // Returns whether a recovery after transaction `txn` may have lost unsynced writes to the chunk. Also returns true if

@@ -5,7 +5,7 @@
 namespace shoal {
 namespace {
 
-constexpr uint64_t kSmallestOwnFile = 64 << 10;  // smaller replicas share files
+constexpr uint64_t kSmallestOwnFile = 64 << 10;  // replicas below this size share a file, and need no inode each
 
 std::vector<FileSystemSum> ByFileSystem(const std::vector<DiskState>& disks, const std::set<std::string>& left_out) {
   std::vector<FileSystemSum> sums;

@@ -8,15 +8,17 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kWitnesses = 2, kUsualNeighbours = 12;
-constexpr int kSlowerLink = 20, kSlowerDisk = 4;  // a slow link or disk is this many times slower than the others
+// To count as slow, a link must be kSlowerLink times slower than the others, and a disk kSlowerDisk times.
+constexpr int kSlowerLink = 20, kSlowerDisk = 4;
 // A server that is impaired for slowness has healed only when its probes take less than this. The limit is below
 // kSlowProbe because an impaired server gets no load, which makes its probes faster.
 constexpr Duration kHealedProbe = 250ms;
-// A probe counts as lagging if it takes this much longer than kRoundTripsOfProbe network round trips.
+// A probe hints at a slow link if it takes this much longer than kRoundTripsOfProbe network round trips. Several such
+// probes can trigger a measurement with more data (NeedsBulk).
 constexpr Duration kLaggingProbe = 20ms;
 constexpr int kRoundTripsOfProbe = 4;
 constexpr size_t kFastBesideTwoSlow = 3;
-// Limits the servers that are impaired for a slow disk to about one in this many, because in a large cluster some disk
+// Only about one in this many servers may be marked as impaired for a slow disk, because in a large cluster some disk
 // is always busy.
 constexpr size_t kServersPerBusyDisk = 10;
 

@@ -64,7 +64,8 @@ uint64_t RoomTotals::ShortOfTenth(uint32_t copies, uint32_t min_copies, const st
     for (const auto& [id, entry] : registry_.all()) {
       const bool is_live = registry_.State(entry, now) == ServerState::kLive;
       if (!is_live && is_gone(id)) continue;
-      // Report no shortage: its space may be back soon.
+      // A server that is briefly down, or can't report its space, may offer that space again soon. So report no
+      // shortage.
       if (!is_live || entry.disks.empty() || entry.sums.starved) return 0;
       live += entry.sums.works;
     }

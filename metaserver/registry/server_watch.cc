@@ -57,7 +57,7 @@ void ServerWatch::LookAtRoom() {
   // Hysteresis: turning write buffering on takes 25% more free space than keeping it on.
   auto needed = [this](uint64_t bytes) { return mode_.spacious() ? bytes : bytes + bytes / 4; };
   const uint64_t gathered = sessions_.all().size() * kGathered;
-  // Any directory may want more copies than the root, so use the highest possible minimum of copies.
+  // The number of copies that a write needs depends on the file, so assume the highest possible number.
   const bool spacious = commit_.health().has_value() && IsRoomSure(SureRooms(servers_), servers_.MinCopies(UINT32_MAX),
                                                                    needed(gathered), needed(kUnheard));
   mode_.SetSpacious(spacious);

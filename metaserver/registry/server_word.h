@@ -16,7 +16,8 @@ inline std::string ServerWord(uint32_t id, const std::string& name, const std::v
   const bool plain = !name.empty() && !name.starts_with('-') && name.find(":/") == std::string::npos;
   if (plain && std::ranges::count(names, name) <= 1) return Quoted(name);
   std::string number = std::to_string(id);
-  while (std::ranges::count(names, number) > 0) number.insert(0, "0");  // lookup tries names first, so avoid a match
+  // Commands look up an argument as a name first, so add leading zeros until the number is no server's name.
+  while (std::ranges::count(names, number) > 0) number.insert(0, "0");
   return number;
 }
 

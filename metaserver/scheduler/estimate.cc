@@ -13,11 +13,12 @@ namespace {
 constexpr double kBytesForChunk = 128 << 10;
 constexpr double kFirstSeconds = 2;
 constexpr double kLeastMemory = 10, kMostMemory = 3600;
-constexpr double kRepairsPerSecond = 10'000;  // the most that one metaserver can commit
+constexpr double kRepairsPerSecond = 10'000;  // the most chunk repairs that one metaserver can commit
 constexpr uint32_t kMinutesOfDay = 24 * 60;
 constexpr double kRepairMemory = 30;
 constexpr Duration kRepairEndsAfter = 3s;
-constexpr double kRecentPart = 0.25;  // the fraction of the measured time that counts as recent
+// ShareTrend averages the recent share over this fraction of the time that it has measured.
+constexpr double kRecentPart = 0.25;
 
 // Returns the weight that older samples keep after `seconds`, in an average over about `memory` seconds.
 double Kept(double seconds, double memory) { return std::exp2(-2 * seconds / memory); }
@@ -82,7 +83,7 @@ void RepairProgress::Tick(Time now, const Amount& made, bool working) {
 }
 
 void RepairProgress::Fill(const Amount& made, uint64_t missing, uint64_t waiting, pb::Progress* out) const {
-  // If copies are missing but no repair runs, they lack a target server, so report them as waiting.
+  // If copies are missing but no repair is running, no server can take them. Report them as waiting.
   out->set_waiting(before_ ? waiting : waiting + missing);
   if (!before_ || missing == 0) return;
   out->set_done(made.chunks - *before_);

@@ -18,8 +18,7 @@ struct Amount {
 
   Amount& operator+=(const Amount& other) { return *this = {bytes + other.bytes, chunks + other.chunks}; }
   Amount& operator-=(const Amount& other) { return *this = {bytes - other.bytes, chunks - other.chunks}; }
-  // Returns the cost in bytes, with a fixed charge per chunk for messages and seeks, so that large and small chunks can
-  // be added up.
+  // Returns the effort of copying this amount, in bytes: its size plus a fixed charge per chunk for messages and seeks.
   double work() const;
   // Returns whether the per-chunk charge for messages and seeks is more than half of work().
   bool IsSmall() const { return 2 * static_cast<double>(bytes) < work(); }
@@ -45,12 +44,14 @@ class ShareTrend {
  public:
   // Call together with Speed::Add. `share`, above 0, is the transfers' share of the time from now on.
   void Add(double share, double seconds, double memory);
-  // Returns the factor to multiply the Speed by: the recent share of time divided by the average share.
+  // Returns the factor that corrects a measured Speed for current client load: the share of time that transfers got
+  // recently, divided by their average share.
   double value() const { return seconds_ > 0 ? recent_ * seconds_ / had_ : 1; }
 
  private:
   double last_ = 0, recent_ = 0;
-  double had_ = 0, seconds_ = 0;  // decaying sums of elapsed time; had_ is also weighted by the share
+  // Exponentially decaying sums, in seconds: `had_` of the time available to transfers, `seconds_` of all elapsed time.
+  double had_ = 0, seconds_ = 0;
 };
 
 // Returns the averaging window, in seconds, for a forecast of `seconds`. A long forecast gets a long window, so that it
@@ -74,20 +75,22 @@ class RepairProgress {
   void Fill(const Amount& made, uint64_t missing, uint64_t waiting, pb::Progress* out) const;
 
  private:
-  std::optional<uint64_t> before_;  // copies made before this repair began; none if no repair is under way
+  // The count of copied chunks when the current repair began; nullopt if no repair is under way.
+  std::optional<uint64_t> before_;
   Amount made_;
   Time ticked_{}, worked_{};
   Speed copies_, bytes_;
-  double stalled_ = 0;  // seconds since the last copy
+  double stalled_ = 0;  // seconds since a copy last finished
 };
 
 // Estimates how long it takes to re-create the replicas of a lost server.
 struct Healing {
   Amount lost{};
-  size_t servers = 0, disks = 0;      // that take part
-  std::optional<double> disk_rate{};  // measured: the work that each disk read and wrote in a second
+  size_t servers = 0, disks = 0;      // how many servers and disks take part in the repair
+  std::optional<double> disk_rate{};  // measured bytes per second of one disk, counted as in Amount::work
   uint64_t copy_rate = 0;             // the configured limit per copy, in bytes per second; 0: none
-  // Measured: small replicas copied per second. The metaserver is their bottleneck, so more disks would not raise this.
+  // The measured number of small replicas copied per second. The metaserver limits this rate, so it does not grow with
+  // the number of disks.
   std::optional<double> small_rate{};
 
   double DiskRate() const;

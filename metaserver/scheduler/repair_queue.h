@@ -21,18 +21,19 @@ class RepairQueue {
   struct Entry {
     ChunkId chunk;
     bool sorted = false;
-    uint64_t bytes = 0;  // of a sorted one
+    uint64_t bytes = 0;  // the chunk's size; known only if `sorted`
   };
 
-  // Returns the queue size at which scans of the metadata stop adding chunks. They add endangered chunks up to twice
-  // that.
+  // Returns the queue size at which scans of the metadata stop adding chunks. Chunks that are close to being lost are
+  // still added, up to twice that size.
   static size_t FeedLimit();
   static size_t MaxSize() { return 4 * FeedLimit(); }
   static size_t MaxPostponed();
 
   void Add(ChunkId chunk);
   void AddSorted(ChunkId chunk, int tolerance, uint64_t bytes = 0);
-  // Removes and returns the next chunk: one not yet assessed, else the most endangered. Requires a non-empty queue.
+  // Removes and returns the next chunk to repair. Chunks whose redundancy is not known yet come first, then the chunk
+  // that survives the fewest further failures. Requires a non-empty queue.
   Entry Pop();
 
   // Keeps the chunk out of the queue for a pause, which grows with each call until ResetPause.
@@ -44,11 +45,11 @@ class RepairQueue {
 
   // Returns how often a chunk was discarded because the queue was full. While that is not 0, List is incomplete.
   uint64_t left_out() const { return left_out_; }
-  // Records that the metadata was scanned again for discarded chunks. `found`: the value of left_out() before that
-  // scan.
+  // Call after a scan of the metadata has re-added the chunks that the full queue had discarded. Subtracts `found`, the
+  // value of left_out() before that scan, from left_out().
   void Refilled(uint64_t found) { left_out_ -= found; }
-  // Returns whether more repairs are failing than the queue can postpone. A scan for the discarded chunks should then
-  // wait, or it would repeat without end.
+  // Returns whether chunks whose repair failed were recently discarded, because too many already wait for a retry.
+  // Don't rescan the metadata for discarded chunks then: they would fail and be discarded again, without end.
   bool IsChoked() const { return choked_ > 0; }
 
   // empty, size and Contains ignore postponed chunks.
@@ -56,7 +57,7 @@ class RepairQueue {
   size_t size() const;
   bool Contains(ChunkId chunk) const;
 
-  // Returns whether the next chunk would be lost by one more failure, or has not been assessed yet.
+  // Returns whether the next chunk would be lost by one more failure, or its redundancy is not known yet.
   bool IsNextUrgent() const { return !unsorted_.empty() || (!sorted_.empty() && sorted_.begin()->first <= 0); }
   bool has_sorted() const { return !sorted_.empty(); }
   const std::set<ChunkId>& unsorted() const { return unsorted_; }
@@ -74,7 +75,8 @@ class RepairQueue {
   void LeaveOut(ChunkId chunk);
 
   std::set<ChunkId> unsorted_;
-  std::map<int, std::map<ChunkId, uint64_t>> sorted_;  // chunk sizes by Redundancy::tolerance; no inner map is empty
+  // Queued chunks with their sizes, keyed by how many further failures they survive. No inner map is empty.
+  std::map<int, std::map<ChunkId, uint64_t>> sorted_;
   std::set<std::pair<SteadyTime, ChunkId>> postponed_;
   std::map<ChunkId, Pause> pauses_;
   uint64_t left_out_ = 0;

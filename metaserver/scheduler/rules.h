@@ -12,7 +12,8 @@ namespace shoal::meta {
 // ones, as more would only make a disk seek.
 inline constexpr uint64_t kLeastCost = 128 << 10, kLargeCost = 16 << 20;
 inline constexpr size_t kLargePerDisk = 3;
-inline constexpr uint64_t kCheckCost = kLargePerDisk * kLargeCost / 4;  // for transfers of unknown size
+// The fixed cost charged for a transfer whose size is unknown in advance: a quarter of one disk's budget.
+inline constexpr uint64_t kCheckCost = kLargePerDisk * kLargeCost / 4;
 
 // Priority classes, highest first. On a server, a transfer competes for the budget with transfers of its own and higher
 // priorities, and ignores those of lower ones.
@@ -22,8 +23,8 @@ enum class Rank : uint8_t { kMend, kRepair, kCheck, kPaced };
 struct TransferRule {
   const char* name;
   Rank rank;
-  uint64_t cost = 0;  // 0: charged by its size
-  Backoff backoff{};  // after a failure
+  uint64_t cost = 0;  // fixed charge against a server's budget; 0: charge the transfer's size
+  Backoff backoff{};  // the retry delay after a failed transfer
 };
 
 constexpr TransferRule RuleOf(TransferKind kind) {
@@ -34,7 +35,8 @@ constexpr TransferRule RuleOf(TransferKind kind) {
     case kHeal: return {"repair of a damaged copy", Rank::kMend, kCheckCost, {1s, 60s}};
     case kRecall: return {"recall of a retired copy", Rank::kMend, kCheckCost};
     case kSettle: return {"recovery", Rank::kMend, kCheckCost};
-    // The next two kinds use no server themselves. Their steps, kCopyReplica and kRebuildPart, do.
+    // kRepair and kSetCopies occupy no chunkserver themselves. They start kCopyReplica or kRebuildPart transfers, which
+    // do.
     case kRepair: return {"repair", Rank::kRepair, 0, {5s, 60s}};
     case kSetCopies: return {"change of the number of copies", Rank::kRepair};
     case kCopyReplica: return {"new copy", Rank::kRepair};

@@ -23,18 +23,20 @@
 namespace shoal::meta {
 namespace {
 
-const size_t kMostPerServer = TestCap<size_t>(512, 2);  // running transfers of one kind
-const size_t kMostRepairs = TestCap<size_t>(32768, 4);  // each takes memory in the metaserver
-constexpr uint64_t kSmallPerSecond = 64;                // a copy is small if the rate limit allows this many a second
+const size_t kMostPerServer = TestCap<size_t>(512, 2);  // Limit on the running transfers of one kind on one server.
+// Limit on the running repairs in the cluster, because each takes memory in the metaserver.
+const size_t kMostRepairs = TestCap<size_t>(32768, 4);
+// A copy counts as small if the configured copy rate would allow this many of its size per second.
+constexpr uint64_t kSmallPerSecond = 64;
 constexpr Duration kRecent = 1s;
 
 }  // namespace
 
 std::optional<TransferWait> TransferScheduler::WhyHeld(TransferKind kind) const {
   using enum TransferWait;
-  // servers_back and clients_back become true once all chunkservers, or all clients, have reconnected after the
-  // metaserver's start, or their leases have ended. After a metadata restore, `reconciled` is false until the
-  // chunkservers have reported their replicas. `shoal rebalance` sets the hours in which moves may run.
+  // These conditions block a whole kind of transfer. After the metaserver starts, repairs, moves and conversions wait
+  // until all chunkservers have reconnected or their leases have ended; conversions wait for the clients too. After a
+  // metadata restore, repairs and conversions wait until the chunkservers have reported their replicas (`reconciled`).
   const TransferConditions now = conditions_();
   switch (kind) {
     case TransferKind::kRepair:
@@ -65,8 +67,8 @@ std::optional<TransferWait> TransferScheduler::WhyWait(const Transfer& transfer)
   const TransferKind kind = transfer.kind;
   if (const auto held = WhyHeld(kind)) return held;
   if (now_ < Of(kind).paused_until) return kBackoff;
-  // A transfer that already has targets passed the cluster-wide limit earlier, so skip that check for it, unless it is
-  // a move or a conversion.
+  // Skip the cluster-wide limit for a transfer whose targets are chosen: it passed that limit before they were. Moves
+  // and conversions are always checked.
   if (transfer.targets.empty() || IsPaced(kind)) {
     if (const auto busy = WhyClusterIsBusy(kind)) return busy;
   }
@@ -87,8 +89,8 @@ std::optional<TransferWait> TransferScheduler::WhyClusterIsBusy(TransferKind kin
     if (never_waits || all.running.size() + all.waiting.size() < SlotsInCluster(kind, 0)) return std::nullopt;
     return TransferWait::kClusterSlots;
   }
-  // Admit twice as many repairs as can run, as each uses two servers. Double the limit if the next chunk is urgent, so
-  // that a chunk with one copy left does not wait for repairs that have slowed down for clients.
+  // Each repair uses two disks, so one repair per disk slot admits twice as many as can run at once. Double that limit
+  // if the next chunk is urgent, so that a chunk with one copy left does not wait behind repairs that yield to clients.
   const bool urgent = repairs_.IsNextUrgent();
   const size_t large = copy_rate_.value_or(0) ? std::max<size_t>(4, kCopiesAtSetRate * live_servers_)
                                               : kLargePerDisk * disks() * (urgent ? 2 : 1);
@@ -120,8 +122,8 @@ std::optional<TransferWait> TransferScheduler::WhyServerIsBusy(const Transfer& t
   if (IsStep(kind) && copy_rate_.value_or(0) && receives) {
     size_t receiving = 0;
     for (const TransferKind step : kStepKinds) receiving += LaneOf(step, id).receiving;
-    // Small copies may exceed the limit on concurrent copies, as long as their total rate stays within that of two
-    // copies.
+    // A server receives at most kCopiesAtSetRate copies at once. Small copies may exceed that number while the server's
+    // byte budget for copies lasts.
     if (receiving >= kCopiesAtSetRate && !(IsSmall(transfer) && server.copies.open())) return kServerSlots;
   }
   if (IsFull(server, kind)) return kServerSlots;
@@ -141,7 +143,7 @@ bool TransferScheduler::IsFull(const Server& server, TransferKind kind) const {
   if (own.running == 0) return false;
   if (own.running >= kMostPerServer) return true;
   double large = std::min(server.window, static_cast<double>(kLargePerDisk * std::max<size_t>(1, server.disks)));
-  // With a copy rate set, allow enough for the server to send as many copies as it may receive.
+  // With a copy rate set, leave room for the server to receive kCopiesAtSetRate copies and send as many, all at once.
   if (IsStep(kind) && copy_rate_.value_or(0)) large = std::max(large, 2.0 * kCopiesAtSetRate);
   const uint64_t budget = static_cast<uint64_t>(large) * kLargeCost;
   if (IsPaced(kind) && IsRecent(server.lanes.at(static_cast<size_t>(OtherPaced(kind))).wanted) &&
@@ -224,8 +226,8 @@ bool TransferScheduler::RepairsWait() const {
          std::ranges::any_of(repairs_.unsorted(), [this](ChunkId chunk) { return !IsBeingRepaired(chunk); });
 }
 
-// Returns whether repairs began within the last second and may not have chosen their servers yet. Until then all moves
-// and conversions wait; afterwards only those on the chosen servers.
+// Returns whether repairs began within the last second, and so may not have chosen their servers yet. During that
+// second all moves and conversions wait; afterwards, only those on servers that repairs use.
 bool TransferScheduler::RepairsAreNew() const {
   return repairing() && (repairing_since_ == SteadyTime{} || IsRecent(repairing_since_));
 }

@@ -14,17 +14,17 @@ namespace shoal::meta {
 
 enum class TransferKind : uint8_t {
   kCopyOnWrite,      // a writer gets its own copy of a shared chunk
-  kRepairForWriter,  // a writer waits for enough copies
-  kHeal,             // a damaged replica is mended from the others
+  kRepairForWriter,  // repair of a chunk that has too few copies for a waiting writer
+  kHeal,             // a replica's corrupt blocks are rewritten from other replicas
   kRecall,           // a replica or part that was awaiting deletion is put back into use
   kSettle,           // a recovery checks a replica that may lack writes or is newer than its record
   kRepair,           // a chunk of the RepairQueue gets the copies or parts that it lacks
   kSetCopies,        // a chunk gets the copies that `shoal replicas set` asked for
-  kCopyReplica,      // a step of a repair or of kSetCopies, once its target is chosen
+  kCopyReplica,      // the copying of one replica to a chosen server, for a repair or kSetCopies
   kRebuildPart,      // a step of a repair that rebuilds one erasure-coded part
   kCompare,          // scrubbing compares the copies of a chunk
-  kMove,             // for the balance, a drain, or a storage class
-  kConvert,          // between replicas and erasure coding, as a policy demands
+  kMove,             // a replica or part moves, to even out usage, drain a server or change storage class
+  kConvert,          // a chunk is converted between replicas and erasure coding, as its policy demands
 };
 inline constexpr size_t kTransferKinds = static_cast<size_t>(TransferKind::kConvert) + 1;
 
@@ -52,17 +52,18 @@ const char* Describe(TransferWait wait);
 struct Transfer {
   TransferKind kind;
   ChunkId chunk{};
-  ServerId source{};  // of a move or a copy
+  ServerId source{};  // the server to read from, for a move or a copy
   std::vector<ServerId> targets{};
-  uint64_t bytes = 0;        // that each of these servers sends or receives
+  uint64_t bytes = 0;        // bytes that the source sends, and that each target receives
   int tolerance = 0;         // for a repair step: how many further failures the chunk survives
   bool use_reserve = false;  // kConvert: it needs the servers' reserved disk space
 };
 
 // The cluster-wide conditions that decide whether transfers may start.
 struct TransferConditions {
-  bool servers_back = true, clients_back = true;  // reconnected, or timed out, since the metaserver's start
-  bool reconciled = true;                         // false after a restore, until all servers have reported
+  // Whether all chunkservers, and all clients, have reconnected or timed out since the metaserver started.
+  bool servers_back = true, clients_back = true;
+  bool reconciled = true;  // False after a metadata restore, until all chunkservers have reported their replicas.
   bool moves_stopped = false, policies_paused = false;
   // Whether the time of day is within the hours set for rebalancing, or the operator has run `shoal rebalance start`.
   bool moves_in_hours = true, conversions_in_hours = true;
@@ -87,7 +88,8 @@ class TransferScheduler {
 
   // Starts the transfer, or returns why it must wait.
   std::optional<TransferWait> TryStart(const Transfer& transfer);
-  // Starts the transfer without checks. For one that never has to wait, or that WhyWait has just allowed.
+  // Starts the transfer without checking any limit. Use it for kinds that never wait, or right after WhyWait has
+  // allowed the transfer.
   void Start(const Transfer& transfer);
   // Records the end of a transfer. `more_bytes`: the bytes it moved in addition to Transfer::bytes.
   void Finish(const Transfer& transfer, uint64_t more_bytes = 0);
@@ -99,7 +101,8 @@ class TransferScheduler {
   void EndWaits();
   void EndWaits(TransferKind kind);
 
-  // Returns why no transfer of this kind may start, however few are running, or nullopt.
+  // Returns the cluster-wide condition (such as startup, or a pause by the operator) that blocks all transfers of this
+  // kind, or nullopt. Does not check the limits on concurrent transfers.
   std::optional<TransferWait> WhyHeld(TransferKind kind) const;
   // Returns why the transfer may not start now, or nullopt. If it names no chunk or servers, checks only the reasons
   // that block its whole kind.
@@ -164,20 +167,22 @@ class TransferScheduler {
  private:
   // The transfers of one kind on one server.
   struct Lane {
-    size_t running = 0, receiving = 0;  // all; those that write to the server
-    uint64_t load = 0;                  // the sum of their costs
+    size_t running = 0, receiving = 0;  // the number of running transfers, and how many of them write to the server
+    uint64_t load = 0;                  // total cost of the running transfers (CostOf), roughly in bytes
     Budget in, out;
-    SteadyTime ran, wanted;  // when one last ran; when one last wrote, or asked to write, to the server
+    // `ran`: when such a transfer last ran on the server. `wanted`: when one last wrote, or asked to write, to it.
+    SteadyTime ran, wanted;
   };
-  using Place = std::tuple<int, uint64_t>;  // queue order: the chunk's tolerance, then arrival number
+  // Sort key of a waiting transfer: how many further failures its chunk survives, then its arrival number.
+  using Place = std::tuple<int, uint64_t>;
   static constexpr size_t kRanks = 4;
   struct Server {
     std::array<Lane, kTransferKinds> lanes;
-    std::array<std::set<Place>, kRanks> waiting;  // for this server, by rank
+    std::array<std::set<Place>, kRanks> waiting;  // the transfers that wait for this server, by priority class
     size_t disks = 0;
     double window = 4;  // limit on concurrent large transfers; shrinks if they are slow
     Share share;
-    Duration observed{};  // ClientWork::at
+    Duration observed{};  // the timestamp (ClientWork::at) of the server's latest report of client load
     Duty duty;
     Budget copies;  // limits the bytes of repair copies, if a copy rate is set
   };
@@ -195,8 +200,9 @@ class TransferScheduler {
   struct Kind {
     std::multimap<ChunkId, Run> running;
     uint64_t load = 0;
-    std::set<std::pair<ChunkId, uint64_t>> waiting;                  // chunk and key in waiters_
-    std::map<ChunkId, std::pair<TransferWait, SteadyTime>> refused;  // recent refusals, for Explain
+    std::set<std::pair<ChunkId, uint64_t>> waiting;  // queued transfers: the chunk, and the key in waiters_
+    // Why and when a transfer of each chunk was recently refused, so that Explain can tell the operator.
+    std::map<ChunkId, std::pair<TransferWait, SteadyTime>> refused;
     SteadyTime ran, paused_until;
     Duration pause{};
   };
@@ -245,9 +251,9 @@ class TransferScheduler {
   std::set<uint64_t> expiring_;         // keys of the waiters that can time out
   uint64_t last_waiter_ = 0;
   Share metaserver_share_;
-  Budget metaserver_time_;  // in microseconds of the namespace thread
+  Budget metaserver_time_;  // limits the namespace thread's time for non-urgent transfers, in microseconds
   RepairQueue repairs_;
-  SteadyTime repairing_since_;  // 0 if no repair was under way at the last tick
+  SteadyTime repairing_since_;  // when the current run of repairs began; 0 if none was under way at the last tick
   bool reserve_in_use_ = false;
 };
 
