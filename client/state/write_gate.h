@@ -12,7 +12,7 @@ class WriteGate {
   enum class Phase {
     kOpen,
     kDraining,  // no buffering: a write returns only when the chunkservers have it
-    kClosing,   // new writes wait, and other operations wait for the metaserver's reply before they return
+    kClosing,   // new writes wait, and no change is reported as done before the metaserver has answered
     kClosed,    // all writes are committed, and nothing is sent to chunkservers
   };
 
