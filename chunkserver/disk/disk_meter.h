@@ -15,7 +15,7 @@ class DiskMeter final : public WorkMeter {
   // Totals since the meter was created.
   struct Totals {
     uint64_t requests = 0;
-    Duration waited{}, worked{};  // sums over the requests
+    Duration waited{}, worked{};  // total time that requests spent queued, and running
     Duration busy{};              // time during which at least one request was running
   };
 

@@ -91,8 +91,8 @@ void DiskQueue::StartJobs() {
 }
 
 void DiskQueue::Run(DiskJob& job) {
-  // Time the job here, because a meter in threads_ would also count the time that this thread idles in Leave. Sync jobs
-  // are timed by their own pool, syncs_.
+  // Time reads and writes here, not in their thread pool: the pool would also count the time that this thread waits in
+  // Leave. Sync jobs are timed by their own pool, syncs_.
   DiskMeter* const meter = job.access == Access::kSync ? nullptr : meter_;
   const DiskMeter::Time began = meter ? meter->Begin() : job.entered;
   std::exchange(job.work, nullptr)();
@@ -118,8 +118,8 @@ void DiskQueue::Leave(const DiskJob& job) {
   }
   StartJobs();
   if (kept) {
-    // The scheduler has reserved this job's slot for the client's next request, so this thread has no other work. It
-    // waits for the reservation to end, and starts other jobs if it times out.
+    // The scheduler is keeping the disk free for this client's next request. Wait until that request arrives, and start
+    // other clients' jobs if it does not come in time.
     if (syncs_.size() > 0) syncs_.Wake();
     if (!slot_released_.wait_until(lock, *until, [&] { return scheduler_->kept_until() != until; })) StartJobs();
   }

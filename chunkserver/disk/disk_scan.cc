@@ -64,7 +64,7 @@ Result<std::vector<ReplicaIndex::Name>> Disk::Scan(const std::string& cluster) {
   if (!prepared_) return found.unread;  // the directory could not be prepared, so it lists no replicas
   Status listed = ScanFiles(cluster, &found);
   if (listed) listed = packs_.Load(cluster, &found);
-  if (!listed) {  // the replicas found so far were not checked for being outdated, so unlist them
+  if (!listed) {  // take the replicas found so far out of the store: they may be outdated, and were not checked
     for (ReplicaIndex::Cursor cursor(index_); cursor.entry(); cursor.Next())
       index_.Change(cursor.entry()->name(), [](IndexEntry& e) { e.listed = false; });
     used_ = 0;

@@ -12,12 +12,17 @@ namespace shoal {
 struct DiskAccount {
   DiskAccount* group = nullptr;
   std::map<uint64_t, std::unique_ptr<DiskAccount>> members;
-  std::vector<DiskAccount*> busy;  // the members that have jobs, or a reserved slot
-  uint64_t last_turn = 0;          // the scheduler's count of started jobs when this account last got a slot
-  Duration used{};                 // disk time charged; comparable only with other members of `group`
-  Duration level{};                // the highest `used` that a member had when one of its jobs started
+  // The accounts in `members` that have jobs, or for whose next job the disk is waiting.
+  std::vector<DiskAccount*> busy;
+  // The scheduler's count of started jobs when this account last started one. It identifies the member of a group that
+  // was served last.
+  uint64_t last_turn = 0;
+  Duration used{};  // disk time charged; comparable only with other members of `group`
+  // The highest `used` that any of `members` had when one of its jobs started. A member that was idle is raised to this
+  // value, so that it can't save up disk time.
+  Duration level{};
   std::array<size_t, 2> jobs{}, waiting{};
-  size_t slots = 0;  // slots occupied by this account's reads and writes
+  size_t slots = 0;  // reads and writes of this account that are running
   DiskScheduler::Time idle_since{};
 
   // The remaining fields are used only in a client's account.
@@ -25,7 +30,8 @@ struct DiskAccount {
   std::array<Duration, 2> last_cost{};
   // Moving averages of the time that a read or write takes, and of the pause before the client sends the next.
   Duration usual_time{}, usual_pause{};
-  std::optional<DiskScheduler::Time> paused_at;  // when a job ended with no other read or write waiting
+  // When the client's pause began: a job ended, and it had no read or write waiting.
+  std::optional<DiskScheduler::Time> paused_at;
 
   size_t all_jobs() const { return jobs[0] + jobs[1]; }
 };
@@ -36,14 +42,15 @@ constexpr size_t kWorkLane = 0, kSyncLane = 1;
 
 constexpr Duration kIdleAfter = 100ms;   // a client idle this long loses its unused share of disk time
 constexpr Duration kMostCredit = 250ms;  // most unused disk time that a client can save up while it waits
-// Limit, per concurrent job of the disk, on how far a client's charged time may run ahead of its peers'. Otherwise a
-// client whose job was caught in a disk hang would starve afterwards.
+// A client's charged disk time may exceed that of its peers by at most this, times the number of jobs that the disk
+// runs at once. Otherwise a client whose job was caught in a disk hang would starve afterwards.
 constexpr Duration kMostDebt = 1s;
 constexpr Duration kLeastCost = 10us;  // minimum charge for a job
 // On a disk that runs one job at a time, the current client may get this far ahead in disk time before another is
 // served, because switching clients costs a seek.
 constexpr Duration kSlice = 60ms;
-constexpr Duration kWorthKeeping = 1ms;  // the disk does not wait for a client whose jobs usually take less than this
+// The disk may stay idle for a client's next request only if that client's jobs usually take at least this long.
+constexpr Duration kWorthKeeping = 1ms;
 constexpr Duration kLongestKeeping = 20ms;
 constexpr Duration kRememberedFor = 1s;
 
@@ -151,7 +158,8 @@ std::optional<DiskJob> DiskScheduler::Next(Time now) {
     return job;
   }
   if (all_->waiting[kSyncLane] > 0 && running_[kSyncLane] < sync_depth_) {
-    // Start a sync only if no client with less use is running a read or write, or is about to start one.
+    // A sync must wait while a client that has used less disk time is running a read or write, or is about to start
+    // one.
     DiskAccount& client = LeastUsed(*all_, Duration{}, [free](const DiskAccount& account) {
       return account.waiting[kSyncLane] > 0 || (free ? account.waiting[kWorkLane] : account.slots) > 0;
     });
@@ -229,8 +237,9 @@ void DiskScheduler::GiveUpSlot(Time now) {
   UncountJob(client, kWorkLane, now);
 }
 
-// Advances the virtual clocks by which jobs are charged. A job normally costs its running time. When more jobs run than
-// the disk serves at once, reads and writes wait in the kernel for the syncs, so their clock runs slower.
+// Advances the two virtual clocks that measure what a job costs its client: one for syncs, one for reads and writes. A
+// job normally costs its running time. But when more jobs run than the disk serves at once, reads and writes wait in
+// the kernel behind the syncs, so their clock is slowed down.
 void DiskScheduler::RunClocks(Time now) {
   const Duration passed = now - std::exchange(clocks_at_, now);
   const auto depth = static_cast<int64_t>(depth_), work = static_cast<int64_t>(running_[kWorkLane]),

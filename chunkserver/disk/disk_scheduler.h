@@ -53,7 +53,8 @@ class DiskScheduler {
   };
   struct Background {
     DiskJob job;
-    uint64_t due;  // the job gets priority over clients' jobs once started_ reaches this
+    // This background job goes ahead of clients' jobs once the count of started jobs (started_) reaches this.
+    uint64_t due;
   };
 
   void RunClocks(Time now);
@@ -66,8 +67,9 @@ class DiskScheduler {
   const size_t depth_, sync_depth_;
   std::unique_ptr<DiskAccount> all_;
   std::deque<Background> background_;
-  uint64_t started_ = 0;             // reads and writes started so far, not counting background jobs
-  std::array<size_t, 2> running_{};  // slots in use: [0] by reads, writes and a reservation, [1] by syncs
+  uint64_t started_ = 0;  // reads and writes started so far, not counting background jobs
+  // Jobs running: [0] reads and writes (a slot reserved for a client counts as one), [1] syncs.
+  std::array<size_t, 2> running_{};
   // Virtual clocks, [0] for reads and writes, [1] for syncs. A job is charged the time by which its clock advances
   // while the job runs.
   std::array<Duration, 2> clock_{};

@@ -11,7 +11,8 @@
 namespace shoal {
 namespace {
 
-constexpr uint64_t kReservedInodes = 32;  // for the directory's own files, which are replaced at each start
+// Inodes kept free for the data directory's bookkeeping files, which are replaced at each start.
+constexpr uint64_t kReservedInodes = 32;
 constexpr uint64_t kProbeBytes = 2 * kMaxIo;
 constexpr Duration kHiddenLimitRemembered = 1h;
 
@@ -38,7 +39,7 @@ uint64_t Disk::FreeOfCapacity() const {
 }
 
 uint64_t Disk::KeptBack(UseReserve use) const {
-  // With a configured capacity, reserve at most a sixteenth of it.
+  // If the operator has limited the directory's capacity, the reserve is at most a sixteenth of that limit.
   const uint64_t reserve = directory_.capacity ? std::min(reserved_bytes_, directory_.capacity / 16) : reserved_bytes_;
   return use == UseReserve::kNone ? reserve : use == UseReserve::kHalf ? reserve / 2 : reserve / 16;
 }

@@ -14,7 +14,8 @@ namespace {
 
 constexpr int64_t kSecondNs = 1'000'000'000;
 constexpr int64_t kSeenEveryNs = 30 * kSecondNs;
-// A killed process may have written files for this long after the last timestamp in DIR/history.
+// After a crash, a file that changed more than this long after the last timestamp in DIR/history counts as changed by
+// another program. Earlier changes may be the crashed process's own.
 constexpr int64_t kUnseenNs = 120 * kSecondNs;
 
 // Returns whether the file seems to have been renamed, or copied with its times. Both leave ctime later than mtime,
@@ -83,7 +84,7 @@ void History::Begin(const ReplicaIndex& all, size_t count, const std::vector<Nam
   header_.clean = false;
   header_.files = 0;
   header_.started_ns = std::max(header_.seen_ns, WallClock());
-  if (!before_) (void)files_.Unlink(path());  // an existing file is damaged, or belongs to another server
+  if (!before_) (void)files_.Unlink(path());  // no valid header was read, so delete any damaged or foreign file
   if (Status written = Write(header_, true); !written)
     LogWarning("an older copy of {} may not be recognised: {}", directory_, written.error().message);
 }
@@ -150,14 +151,15 @@ Status History::OpenFile() {
   return {};
 }
 
-// Writes and syncs `header`. Saves the list of possibly outdated replicas first, because after the new header is
-// written, a restart could not detect them again. Requires writing_.
+// Writes and syncs `header`. First saves the list of possibly outdated replicas: the old header is the evidence against
+// them, so a restart could not detect them again once it is overwritten. Requires writing_.
 Status History::Write(HistoryHeader header, bool exact) {
   put_back_ |= LookAtFile() == Fate::kPutBack;
   const Result<bool> listed = suspects_.Save(files_, directory_, exact);
   header.listed = listed.value_or(false);
   header.all_suspect = put_back_ || (!listed && !suspects_.empty());
-  header.seen_ns = std::max(header.seen_ns, WallClock());  // files keep their times when the clock is set back
+  // Never lower the timestamp, even if the clock was set back: replica files would seem to have changed after it.
+  header.seen_ns = std::max(header.seen_ns, WallClock());
   if (!file()) {
     TRY(OpenFile());
   }

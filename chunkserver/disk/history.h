@@ -33,8 +33,9 @@ class History {
   // Reads DIR/history, and ignores it if it belongs to another server. Returns false if the file shows that the
   // previous process did not stop cleanly.
   bool Open(const DirectoryIdentity& identity);
-  // Sets the run number (RunMark::run) to store in DIR/history. `kept` says that the previous process maintained that
-  // file, which older versions don't. If `kept` is false, WasReplaced always returns false.
+  // Sets the directory's run number, which changes after each unclean stop, for storing in DIR/history. `kept` says
+  // that the previous server process maintained DIR/history; old releases don't. If `kept` is false, WasReplaced always
+  // returns false.
   void SetRun(uint64_t run, bool kept);
   // Returns whether a file's `times` show that another program has changed it since the previous chunkserver process
   // began to use the directory.
@@ -53,8 +54,8 @@ class History {
 
   // What has happened to DIR/history while this process runs: nothing, deleted or damaged, or replaced by a copy.
   enum class Fate { kUntouched, kGone, kPutBack };
-  // Checks whether another program has changed DIR/history. Blocks on the disk. A replacement that this process has
-  // already overwritten is returned once, as kPutBack.
+  // Checks whether another program has deleted, damaged or replaced DIR/history. Blocks on the disk. Also returns
+  // kPutBack, once, if an earlier write of the header had found the file replaced.
   Fate Look();
   // Recreates DIR/history unless `fate` is kUntouched, and keeps its timestamp and DIR/suspects up to date. Blocks on
   // the disk.
@@ -62,13 +63,14 @@ class History {
 
   // ---- Tracking writes ----
 
-  // Touch adds the chunk to the recently written chunks that are reported to the metaserver. Call it before a write to
-  // a region that is not yet flagged as being written. Untouch undoes that if the write flagged no region after all.
+  // Touch lists the chunk as recently written, so that the metaserver knows which replicas may lack writes if this
+  // server crashes. Call it before a write to a region that is not yet flagged as dirty. Untouch undoes that if the
+  // write flagged no region after all.
   void Touch(ChunkId chunk);
   void Untouch(ChunkId chunk);
-  // Call before changing a replica's checksum table. Until Wrote is called, the table then need not match the last
-  // write recorded in DIR/history. Otherwise a process killed in between would leave a replica that looks like an old
-  // copy, and a recovery would prefer other replicas, even ones that lost data in a power cut.
+  // Suspends the comparison of a replica with its last write in DIR/history, until Wrote is called. Call before
+  // changing the replica's checksum table. Otherwise a process killed in mid-write would leave a replica that looks
+  // like an old copy, and a recovery would prefer other replicas, even ones that lost data in a power cut.
   void WillWrite(const Name& name, ChunkVersion version);
   // Records a write to an existing replica in DIR/history, without syncing the file.
   void Wrote(const Name& name, ChunkVersion version, LastWrite write);
@@ -91,9 +93,9 @@ class History {
     bool operator==(const Position&) const = default;
   };
   Position position() const;
-  bool written() const;  // whether a replica was written since the mark last rose
-  // Sets a callback for when position() or written() changes, or Tell is called. The callback runs on any thread, with
-  // this object's lock held.
+  bool written() const;  // whether a replica was written since the write progress counter last rose
+  // Sets a callback that runs when there is news for the metaserver: position() or written() has changed, or a warning
+  // was queued by Tell. The callback runs on any thread, with this object's lock held.
   void OnNews(std::function<void()> callback);
 
   // Stores the write progress counters of other servers' directories in DIR/history. Blocks, but does not sync.
@@ -116,7 +118,7 @@ class History {
   Files& files_;
   const std::string directory_;
   Suspects suspects_;
-  // These three are set during startup. before_ is the header that the previous process left.
+  // These three fields are set during startup. before_ is the header that the previous process left in DIR/history.
   std::optional<HistoryHeader> before_;
   bool judge_times_ = false;
   std::optional<bool> as_at_stop_;
@@ -124,19 +126,20 @@ class History {
   std::mutex writing_;  // held while the header is read or written; guards what follows; taken before mutex_
   HistoryHeader header_;
   bool begun_ = false;
-  bool stored_ = false;    // the file holds header_
-  bool put_back_ = false;  // the file was found replaced, and Look has not returned that yet
+  bool stored_ = false;    // header_ has been written to DIR/history
+  bool put_back_ = false;  // another program has replaced DIR/history, and Look has not reported that yet
 
-  std::mutex noting_;  // held while a LastWrite changes, as chunks share entries; taken before mutex_
+  // Held while an entry of last_writes_ changes, since several chunks map to the same entry. Taken before mutex_.
+  std::mutex noting_;
 
   mutable std::mutex mutex_;  // guards what follows
   std::shared_ptr<DiskFile> file_;
   std::vector<LastWrite> last_writes_;
   WitnessedMarks witnessed_;
   uint64_t disk_ = 0, mark_ = 0;  // the directory's id and write progress counter, as stored durably
-  int64_t started_ns_ = 0;        // HistoryHeader::started_ns, as stored durably
-  // Recently written chunks (see Touch): those since the latest Advance began, and those before it. The latter are
-  // cleared when Advance has saved the raised write progress counter.
+  int64_t started_ns_ = 0;        // when the server process began to use the directory, as stored durably
+  // Recently written chunks, which are reported to the metaserver. When Advance begins to raise the write progress
+  // counter, touched_ moves to touched_before_, which is cleared once the new value is durable.
   std::set<uint64_t> touched_, touched_before_;
   bool written_ = false, resumed_ = false, advancing_ = false;
   SteadyTime last_write_, last_advance_, last_resumed_;

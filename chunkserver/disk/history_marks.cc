@@ -12,7 +12,8 @@ namespace {
 // at most once per kResumedEvery.
 constexpr Duration kWritePause = 30ms;
 constexpr Duration kResumedEvery = 250ms;
-// Most recently written chunks to list; a full list raises the progress counter early.
+// Limit on the list of recently written chunks. When the list is full, the directory's write progress counter is raised
+// early, which empties the list.
 constexpr size_t kMaxTouched = 512;
 
 uint64_t KeyOfReplica(const History::Name& name, ChunkVersion version) {

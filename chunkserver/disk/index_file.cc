@@ -12,13 +12,14 @@ namespace shoal {
 namespace {
 
 constexpr std::string_view kIndexMagic = "SHOALIX1";
-constexpr size_t kLongestIndex = size_t{1} << 34;  // bytes
+constexpr size_t kLongestIndex = size_t{1} << 34;  // largest index file that is read, in bytes
 
 // A replica file is indexed only once it has been unchanged for this long. By then the kernel has written its unsynced
 // metadata to the disk.
 constexpr Duration kSettledAfter = 60s;
 constexpr Duration kSaveSoon = 60s, kSaveAnyway = 1h;
-// If fewer than 1 in this many replicas have changed, the index is saved after kSaveAnyway, not kSaveSoon.
+// The index is saved after the long delay (kSaveAnyway) instead of the short one (kSaveSoon) if fewer than one replica
+// in this many has changed.
 constexpr uint64_t kFewChanges = 64;
 constexpr Duration kReadingAtStop = 5s;
 const size_t kEntriesPerStep = TestCap<size_t>(512), kHeadersPerStep = TestCap<size_t>(16);

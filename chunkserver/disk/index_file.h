@@ -25,8 +25,9 @@ struct IndexRecord {
   ChunkId chunk{};
   InstanceId instance{};
   int64_t modified_ns = 0, changed_ns = 0;
-  uint64_t dirty_in_run = 0;  // if regions are flagged as being written, the current Run::server; else 0
-  uint64_t bytes = 0;         // disk space allocated to the file
+  // 0 if the file has no dirty regions. Otherwise the directory's run number (Run::server) when the record was made.
+  uint64_t dirty_in_run = 0;
+  uint64_t bytes = 0;  // disk space allocated to the file
   ChunkVersion version{};
   uint32_t sequence = 0;
   PartLabel part{};
@@ -70,7 +71,7 @@ class IndexFile {
   void SaveAtStop(const std::string& cluster);
 
  private:
-  // The state of a save in progress: records from the old file, from Learn, and for the new file.
+  // The state of a save in progress: the records of the old index file, those added by Learn, and those to be written.
   struct Pass {
     Records stored, learnt, saved;
     ReplicaIndex::Cursor cursor;
@@ -86,7 +87,7 @@ class IndexFile {
   std::optional<SteadyTime> stop_by_;  // deadline for reading headers; set only by SaveAtStop
   std::optional<Pass> pass_;
   std::mutex mutex_;  // guards what follows
-  Records learnt_;    // not sorted
+  Records learnt_;    // records added by Learn for the next save; not sorted
   bool saving_ = false;
   SteadyTime saved_at_ = std::chrono::steady_clock::now();
 };

@@ -89,9 +89,12 @@ class Pack {
   Disk& disk_;
   const std::string path_;
   const uint64_t number_;
-  std::atomic<uint64_t> file_number_{0};                  // DiskFile::Number, once it was opened
-  std::array<std::atomic<uint16_t>, kSlotPages> live_{};  // a bit for each slot; changed under mutex_
-  std::atomic<uint64_t> changes_{1};  // change number of the latest write; 1 stands for all writes of earlier processes
+  std::atomic<uint64_t> file_number_{0};  // the file's inode number (DiskFile::Number), once it has been opened
+  // A bit per slot, set if it holds a replica; changed under mutex_.
+  std::array<std::atomic<uint16_t>, kSlotPages> live_{};
+  // Counts the writes to the file, so that Sync can tell which are durable. Starts at 1, for the writes of earlier
+  // processes, which may be unsynced.
+  std::atomic<uint64_t> changes_{1};
   std::atomic<bool> growing_{false};  // whether the pack still accepts new replicas
 
   mutable std::mutex mutex_;  // guards what follows, and writes to the slots
@@ -99,8 +102,8 @@ class Pack {
   uint32_t next_slot_ = 0, next_page_ = kSlotPages;
   bool damaged_ = false;  // a slot was unreadable, so pages that seem unused may belong to a replica
   PackPages pages_;
-  Pages garbage_;             // pages that Clean is to punch out
-  uint64_t last_erased_ = 0;  // change number of the latest erasure
+  Pages garbage_;             // unused pages whose disk space Clean has yet to free
+  uint64_t last_erased_ = 0;  // the value of changes_ after the latest erasure of a slot
 
   std::mutex sync_mutex_;  // guards what follows
   std::atomic<uint64_t> synced_{0};

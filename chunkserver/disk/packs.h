@@ -20,7 +20,7 @@ namespace shoal {
 struct FoundReplicas {
   size_t count = 0;  // number of replicas found; the ReplicaIndex has their names
   std::vector<ReplicaIndex::Name> parts;
-  std::vector<ReplicaIndex::Name> replaced;  // their files were changed by somebody else (History::WasReplaced)
+  std::vector<ReplicaIndex::Name> replaced;  // replicas whose files another program has changed (History::WasReplaced)
   std::vector<ReplicaIndex::Name> unread;    // replicas whose headers still have to be read
 };
 
@@ -90,7 +90,7 @@ class Packs {
   Result<bool> CleanOne(Pack& pack, size_t* holes);
 
   Disk& disk_;
-  std::mutex newest_mutex_;  // guards what follows; taken before any other
+  std::mutex newest_mutex_;  // guards the next two fields; taken before any other lock
   std::shared_ptr<Pack> newest_;
   std::shared_ptr<DiskFile> newest_file_;
   mutable std::mutex mutex_;                         // guards what follows
@@ -98,7 +98,7 @@ class Packs {
   // Packs with space to free, each with a counter that rises with each erasure. Clean removes a pack from this map only
   // if the counter has not changed while it ran.
   std::map<std::shared_ptr<Pack>, uint64_t> untidy_;
-  std::deque<std::weak_ptr<Pack>> watched_;  // the packs that FindLost checks, round-robin
+  std::deque<std::weak_ptr<Pack>> watched_;  // the packs that FindLost checks in turn for a deleted or replaced file
   std::shared_ptr<DiskFile> last_opened_;    // keeps the last used pack open, since the next Open is likely to need it
 };
 

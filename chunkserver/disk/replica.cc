@@ -147,8 +147,8 @@ bool Replica::PutToRest() {
   const State& s = state_;
   const std::optional<WriteOrder::Rest> rest = s.order.AtRest();
   if (s.standing || s.needs_recovery || s.all_in_doubt || s.applying || s.raising || !rest) return false;
-  // A suspect file may have been replaced by an old copy, whose version differs from the one in `s.order`. The index
-  // entry has only one version, so keep this object.
+  // If the file may have been replaced by an old copy, its version may differ from the one in `s.order`. An index entry
+  // can't hold both versions, so this object must stay in memory.
   if (s.order.known() && suspect()) return false;
   const bool synced = s.changes == s.synced_changes && s.name_synced;
   const bool ordered = s.order.known();
@@ -220,9 +220,9 @@ WriteJobs Replica::UpcomingWrites(size_t most) const {
   return state_.order.Upcoming(most);
 }
 
-// Records that a write has ended. One that failed for lack of space may be partly in the file, so mark the replica as
-// needing a sync then too: after a clean shutdown, the next start assumes that all replicas are synced. After an I/O
-// error no sync is needed, because the replica is no longer used.
+// Records that a write has ended, and marks the replica as needing a sync. A write that failed for lack of space counts
+// too: it may be partly in the file, and the start after a clean shutdown assumes that all replicas are synced. After
+// an I/O error no sync is needed, because the replica is no longer used.
 WriteJobs Replica::Applied(const std::shared_ptr<WriteJob>& job, const Status& status) {
   const MutexLock lock(mutex_);
   const bool stays_good = status || IsScarcity(status.error().code) || status.error().code == ErrorCode::kCorrupt;
@@ -319,8 +319,8 @@ bool Replica::SetDamaged() {
 bool Replica::NeedRecovery() {
   const MutexLock lock(mutex_);
   if (standing() & (Obstacles(ReplicaUse::kRecover) | Standing::kSetAside)) return false;
-  // If the replica knows its position in the sequence of writes, it has received every write or has been recovered
-  // since. So it needs no recovery, unless it is suspected of being an old copy.
+  // A replica knows the number of its last write only if it has missed no write since it was created or last recovered.
+  // Such a replica needs no recovery, unless its file may have been replaced by an old copy.
   if (state_.order.known() && !suspect()) return false;
   return state_.needs_recovery = true;
 }

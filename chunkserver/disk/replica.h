@@ -86,8 +86,8 @@ class Replica : public std::enable_shared_from_this<Replica> {
     bool unsynced = false;  // the file has unsynced writes, whose errors could go unreported once it is closed
     File file{};            // the file for the caller to close; null if none was evicted
   };
-  // Hands the open file to the caller for closing, if nobody has used it since the last call and `has_io` says that the
-  // caller holds the `io` lock. A file with unsynced writes is handed over only with `even_unsynced`.
+  // Detaches the open file and returns it for the caller to close. Leaves it open if it was used since the last Evict,
+  // if the caller does not hold the `io` lock (`has_io`), or if it has unsynced writes and `even_unsynced` is false.
   Eviction Evict(bool has_io, bool even_unsynced);
   File TakeFile();  // detaches and returns the open file; the caller must hold `io`
   // Saves the replica's state in the disk's index, so that this object can be freed and later rebuilt from the index
@@ -149,14 +149,13 @@ class Replica : public std::enable_shared_from_this<Replica> {
   bool SetDamaged();
   bool NeedRecovery();
   bool needs_recovery() const;
-  void DoubtAll();  // notes that any part of the file may have lost writes, not only those flagged as being written
+  void DoubtAll();  // notes that a crash may have lost writes anywhere in the file, not only in its dirty regions
   bool all_in_doubt() const;
 
   // ---- recovery and deletion. These fail the queued writes that still wait for earlier writes ----
 
-  // Makes the replica refuse new writes while a recovery makes the chunk's replicas equal. Also raises the fencing
-  // token, below which writes are refused, to at least `lease`. Fails with kVersionMismatch if the replica's version is
-  // below `least`.
+  // Makes the replica refuse new writes while a recovery makes the chunk's replicas equal. From now on it also refuses
+  // writes whose fencing token is below `lease`. Fails with kVersionMismatch if the replica's version is below `least`.
   Status Freeze(ChunkVersion least, uint64_t lease);
   // Starts raising the replica's version to `version`. Returns false if it has been raised already. If it returns true,
   // the caller must call EndRaise later.

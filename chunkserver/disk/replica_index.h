@@ -18,21 +18,24 @@ namespace shoal {
 struct IndexEntry {
   ChunkId chunk{};
   InstanceId instance{};
-  ChunkVersion version{};  // zero: header not read, or unreadable (bad)
+  ChunkVersion version{};  // zero if the file's header has not been read yet, or is unreadable
   uint32_t sequence = 0;   // sequence number of the replica's state page when the file was last closed
-  uint64_t file = 0;       // the number of its pack; else DiskFile::Number, once it was opened
-  // The state that orders the replica's writes (WriteOrder::Rest), saved when its Replica object was freed. An
-  // erasure-coded part is never written, so it stores its PartLabel in `numbering` and `fence` instead.
+  // Identifies the file: the pack's number for a packed replica, and otherwise the inode number (DiskFile::Number),
+  // which is known once the file has been opened.
+  uint64_t file = 0;
+  // The replica's position in its sequence of writes, and its fencing token (WriteOrder::Rest). They are saved here
+  // when the Replica object is freed. An erasure-coded part takes no writes, so `numbering` and `fence` hold its coding
+  // parameters (PartLabel) instead.
   uint64_t numbering = 0, fence = 0, applied = 0;
   PackPlace place{};
   bool listed : 1 = false;    // the replica is in the store; false for a copy still being written to a pack
   bool packed : 1 = false;    // the replica has a slot in a pack file
-  bool released : 1 = false;  // the packed replica also has its own file, which supersedes the slot
+  bool released : 1 = false;  // the replica has moved from its pack to a file of its own
   bool bad : 1 = false;
   bool counted : 1 = false;     // the replica's size is included in the disk's used bytes
-  bool unverified : 1 = false;  // version and sequence come from the cache DIR/index, not from the header
+  bool unverified : 1 = false;  // `version` and `sequence` come from the saved index, not yet from the file itself
   bool is_part : 1 = false;
-  bool ordered : 1 = false;  // numbering, fence and applied are valid
+  bool ordered : 1 = false;  // the fields `numbering`, `fence` and `applied` are valid
   bool synced : 1 = false;   // the replica's data and directory entry are known to be durable
 
   std::pair<ChunkId, InstanceId> name() const { return {chunk, instance}; }
@@ -65,7 +68,8 @@ class ReplicaIndex {
   std::vector<IndexEntry> OfChunk(ChunkId chunk) const;
   // Returns the name of an entry selected by `random`, as a starting point for a scan.
   Name Sample(uint64_t random) const;
-  uint64_t Digest(uint32_t bucket) const;  // returns the sum of the ReplicaDigests of the entries in `bucket`
+  // Returns the sum of the hashes (ReplicaDigest) of the replicas whose chunk id modulo kInventoryBuckets is `bucket`.
+  uint64_t Digest(uint32_t bucket) const;
 
   // Calls `change` under the lock with the entry for `name`, or with a new entry. Afterwards the entry is kept only if
   // its `listed` or `packed` flag is set.

@@ -8,7 +8,7 @@
 namespace shoal {
 namespace {
 
-constexpr size_t kLongestList = size_t{1} << 32;  // bytes
+constexpr size_t kLongestList = size_t{1} << 32;  // largest list file that is read, in bytes
 
 }  // namespace
 

@@ -67,7 +67,7 @@ class Suspects {
   mutable std::mutex mutex_;     // guards what follows
   std::map<Name, Sign> waiting_, unwanted_;
   Name last_;           // the last name that Next returned
-  size_t saved_ = 0;    // names in the file
+  size_t saved_ = 0;    // number of replicas in the saved list
   bool grown_ = false;  // an entry was added, or got stronger evidence, since the last save
 };
 

@@ -16,10 +16,12 @@ class Unwritten {
  public:
   using Name = std::pair<ChunkId, InstanceId>;
   static constexpr uint64_t kPerReplica = 16 << 20, kPerDisk = 128 << 20;
-  static constexpr uint64_t kLeastPerRange = 256 << 10;  // minimum bytes counted per written range, to pay for its seek
+  // A shorter range counts as this many bytes, as it costs a seek.
+  static constexpr uint64_t kLeastPerRange = 256 << 10;
 
-  // Counts a write of `bytes` in `ranges` separate ranges. Returns a replica that the caller must flush, and resets its
-  // count: this one if it has reached kPerReplica, else the oldest if the total exceeds kPerDisk.
+  // Counts a write of `bytes` in `ranges` separate ranges to replica `name`. May return a replica that the caller must
+  // flush, whose count is then reset: `name` if its count has reached kPerReplica, or else the replica that has waited
+  // longest if the disk's total exceeds kPerDisk.
   std::optional<Name> Add(Name name, uint64_t bytes, size_t ranges);
 
  private:
@@ -28,7 +30,7 @@ class Unwritten {
     uint64_t bytes = 0;
   };
   std::mutex mutex_;          // guards what follows
-  std::list<Entry> entries_;  // the oldest first; kPerDisk / kLeastPerRange at most
+  std::list<Entry> entries_;  // oldest first; the length is bounded by kPerDisk / kLeastPerRange
   uint64_t bytes_ = 0;
 };
 

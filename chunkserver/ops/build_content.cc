@@ -14,7 +14,8 @@ namespace {
 // sources' disks, so they get longer.
 constexpr Duration kBuildTimeout = 1s, kBackgroundBuildTimeout = 10s;
 
-// Turns a source's error, except kCorrupt, into kChainFailed. Otherwise it would seem to be about this server.
+// Turns an error from reading a source, except kCorrupt, into kChainFailed. Otherwise the requester would blame this
+// server instead of the source's.
 template <typename T>
 Result<T> OfSource(Result<T> result) {
   if (!result && result.error().code != ErrorCode::kCorrupt) result.error().code = ErrorCode::kChainFailed;
@@ -67,8 +68,8 @@ BuildContent::BuildContent(EventLoop& loop, TaskGroup& tasks, const pb::BuildReq
                                    .rotation = static_cast<uint32_t>(request.instance())});
 }
 
-// Sets same_part_ if a source already has the requested part. Requires a digest in the request, since nothing else
-// would show that the source's parity is correct.
+// If a source server already has the requested part, sets same_part_ to a reader for it. Does so only if the request
+// has the part's digest, since nothing else would show that the source's parity is correct.
 Task<void> BuildContent::FindSamePart() {
   if (!parts_ || stripe_ != parts_->stripe() || request_.digest() == 0) co_return;
   if (source_->StandingOf(request_.part()) != PartSource::Standing::kGood) co_return;

@@ -10,7 +10,8 @@ namespace shoal {
 namespace {
 
 constexpr Duration kHolderConnectTimeout = 2s, kHolderTimeout = 10s, kHolderBackgroundTimeout = 20s;
-// Coding work on up to this many bytes runs on the event loop, which also verifies writes of that size.
+// Erasure coding of up to this many bytes runs directly on the event loop. That is acceptable because the loop also
+// verifies the checksums of writes of this size.
 constexpr size_t kComputedOnLoop = kMaxIo;
 
 }  // namespace
@@ -30,7 +31,8 @@ BuildSource::BuildSource(Service& service, Peers& peers, Node& node, WorkQueue& 
     holder.own = {&service, node.store->Find(chunk_, InstanceId{place.instance()})};
     holder.avoided = !place.live();
     if (place.address().empty()) holder.reached = Fail(ErrorCode::kUnavailable, "the server is down");
-    if (place.server() != 0 && place.server() == node.server)  // this server can't connect to itself
+    // A source on this server is read locally, never over a connection.
+    if (place.server() != 0 && place.server() == node.server)
       holder.reached = Fail(ErrorCode::kNoReplica, "it has no such replica or part");
   }
 }

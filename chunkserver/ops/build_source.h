@@ -33,7 +33,7 @@ class BuildSource : public PartSource {
     OwnSource own;
     bool avoided = false;
     bool answered = false;
-    Status reached;  // once this is an error, calls to the server fail with it at once
+    Status reached;  // why this source's server can't be used, if so; calls to it then fail at once with this error
   };
   template <typename Message>
   Message RequestTo(const Holder& holder) const;

@@ -67,7 +67,8 @@ Task<Status> PublishCopy(EventLoop& loop, ReplicaStore& store, std::shared_ptr<R
       return {};
     }
     Status done = Publish(store, copy);
-    // The failed copy may have been renamed already. Delete it, or it would lie there unlisted until the next startup.
+    // Publish may have failed after renaming the file into place. Delete the file, or it would stay on the disk,
+    // unknown to the store, until the next startup.
     if (!done && !store.Has(copy->disk, copy->chunk, copy->instance))
       (void)copy->disk.files().Unlink(copy->disk.ReplicaPath(copy->chunk, copy->instance));
     return done;

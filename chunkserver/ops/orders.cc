@@ -10,7 +10,7 @@ namespace {
 
 constexpr size_t kRememberedOrders = 4096;
 constexpr int kLargestBatch = 256;          // most orders in a batch; fixed by the protocol
-constexpr Duration kRespondWithin = 200ms;  // a batch is answered after this, leaving out unfinished orders
+constexpr Duration kRespondWithin = 200ms;  // after this long, answer a batch without its unfinished orders
 
 void FillAnswer(Result<std::string> result, pb::OrdersResponse::Answer* answer) {
   if (result) return answer->set_response(std::move(*result));

@@ -63,7 +63,8 @@ Status PassControl::CheckWrite(const Connection& client, const pb::WriteChunkReq
   if (!request.has_source()) return {};
   const pb::WriteSource& source = request.source();
   const PassSubject from{rights->serial(), ChunkId(source.chunk()), ChunkVersion(source.version())};
-  // This server will connect to the source with the cluster key, so require the metaserver's proof of the address.
+  // This server will connect to the source with the cluster key, so the client must not choose the address freely.
+  // Require proof that the address came from the metaserver.
   uint32_t epoch = 0;
   const bool there = OpenPlaceProof(now->secrets, source.address(), source.proof(), &epoch) && !now->IsOld(epoch);
   if (Status may = CheckPass(*now, *rights, from, source.pass(), true); !may)

@@ -27,9 +27,9 @@ class PassControl {
   // Checks that the capability `pass` lets the client access this version of the chunk. `reads` demands the right to
   // read; otherwise the right to sync and verify is enough.
   Status Check(const Connection& client, ChunkId chunk, ChunkVersion version, std::string_view pass, bool reads) const;
-  // Checks that the write's capability covers its replica chain and write grant, as the metaserver issued them. For a
-  // write that copies from another chunk, returns kNoData if the client may not read that chunk or can't prove its
-  // address.
+  // Checks that the metaserver issued the write's capability for exactly this list of replicas and this permission to
+  // write. For a write that copies from another chunk, returns kNoData if the client may not read that chunk, or lacks
+  // the metaserver's proof of the source server's address.
   Status CheckWrite(const Connection& client, const pb::WriteChunkRequest& request) const;
 
  private:

@@ -28,8 +28,8 @@ void SyncBarrier::Release() {
   released_.WakeAll();
 }
 
-// Limits the wait at the barrier for slow orders. Releases the waiting orders after an interval in which no other order
-// reached the barrier or ended, or at the latest after `looks_left` intervals.
+// Keeps a slow order (a request of the metaserver) from holding up the orders that wait to share a sync with it. Wakes
+// the waiting orders after a timer interval without progress, or at the latest after `looks_left` intervals.
 void SyncBarrier::WatchStragglers(int looks_left) {
   timer_ = loop_.RunAfter(kBarrierLookEvery, [this, looks_left, missing = running_ - waiting_] {
     if (running_ - waiting_ == missing || looks_left == 1) return Release();

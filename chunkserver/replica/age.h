@@ -8,15 +8,17 @@ namespace shoal {
 
 // The evidence on whether a replica is an outdated copy. With the default values, it is judged current.
 struct ReplicaSigns {
-  bool in_doubt = false;  // it may lack unsynced writes; this and the next three come from ReplicaFile
+  bool in_doubt = false;  // a crash may have lost unsynced writes; this and the next three fields come from ReplicaFile
   bool overwritten = false;
-  bool header_damaged = false;  // if so, a lower `sequence` may only mean that the newer state page is unreadable
+  // The newer of the file's two state pages may be unreadable, so a low `sequence` proves nothing.
+  bool header_damaged = false;
   uint32_t sequence = 0;
-  uint32_t known_sequence = 0;  // the file's sequence number when last read; a lower one now suggests an old copy
-  // The dirty flags were cleared when DIR/index was saved, but a power cut may have undone that, and lowered
-  // `sequence`.
+  uint32_t known_sequence = 0;  // the `sequence` seen earlier; if the file now has a lower one, it may be an old copy
+  // A power cut may have undone the clearing of the file's dirty flags. That lowers `sequence` too, so a low `sequence`
+  // does not show an old copy.
   bool cleaning_undone = false;
-  // Set if the replica lacks the last write that DIR/history records. Holds the file's sequence number at that write.
+  // Set if the replica's file lacks a write that the directory's history file has recorded. The value is the sequence
+  // number that the file had at that write.
   std::optional<uint32_t> lacked{};
   bool touched = false;  // the metaserver lists the chunk as written shortly before this server crashed
 };
@@ -38,21 +40,21 @@ constexpr ReplicaAge JudgeAge(const ReplicaSigns& s) {
 struct DirectorySigns {
   bool same_id = true;
   uint64_t mark = 0, known_mark = 0;
-  bool uncovered = false;  // its disk seems to be unmounted, and the operator has not confirmed its use
-  // The directory was last used by another process than the metaserver has on record. It may then lack replicas even if
-  // the write progress counters (`mark`) are equal, because creating a replica does not raise them.
+  bool uncovered = false;  // the directory's disk seems to be unmounted, and the operator has not confirmed its use
+  // The metaserver's record names another server process as the directory's last user. The directory may then lack
+  // replicas even if the write progress counters (`mark`) are equal, because creating a replica does not raise them.
   bool other_run = false;
-  bool has_replicas = true;  // it holds replicas of this server
-  bool crashed = false;      // its last process crashed, and it has not been checked since
+  bool has_replicas = true;  // the directory holds replicas of this server
+  bool crashed = false;      // the directory's last user crashed, and this is the first check since
 };
 
 enum class DirectoryAge {
   kCurrent,
   kMayLackTouched,  // may lack the last writes to the chunks that the metaserver lists as recently written
   kOlder,
-  kForeign,  // another directory, or one that has lost its history file
+  kForeign,  // not the directory that the metaserver knows at this path, or it has lost the file with its id
   kNew,
-  kUnmounted,  // visible only because the right disk is not mounted; must not be used
+  kUnmounted,  // the expected disk is not mounted, and this is what lies under the mount point; must not be used
 };
 
 constexpr DirectoryAge JudgeAge(const DirectorySigns& s) {

@@ -27,8 +27,10 @@ class DirectIo {
  public:
   using Time = std::chrono::steady_clock::time_point;
   static constexpr size_t kSmallest = 256 << 10;
-  static constexpr uint64_t kRate = 500'000'000, kSolidRate = 250'000'000;  // bytes per second
-  // Direct I/O is paused once it has fallen this far behind the time that it would take at kRate.
+  // In bytes per second. Direct I/O is paused if it runs slower than kRate, unless the device is solid-state and
+  // reaches kSolidRate while busy.
+  static constexpr uint64_t kRate = 500'000'000, kSolidRate = 250'000'000;
+  // Direct I/O is paused once its transfers have taken this much longer in total than they would at kRate.
   static constexpr std::chrono::milliseconds kSlack{500};
   static constexpr std::chrono::seconds kPause{10};  // minimum length of a pause of direct I/O
   static constexpr int kDeep = 12;

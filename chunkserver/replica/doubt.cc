@@ -28,9 +28,9 @@ Status ReplicaFile::Complete() {
   return size < kReplicaFileSize ? file_->Truncate(kReplicaFileSize) : Status();
 }
 
-// Checks page `p` of the checksum table after a power cut. Adds each block of a dirty region to `unwritten` if it has
-// no checksum, or to `doubtful` if its data does not match. A torn page is resealed, which is safe because each entry
-// is either its old or its new value.
+// Checks page `p` of the checksum table after a power cut. Of the blocks in regions that were being written, adds those
+// without a checksum to `unwritten`, and those whose data does not match to `doubtful`. If the page itself was torn,
+// recomputes the page's own checksum; that is safe because each entry is either its old or its new value.
 Status ReplicaFile::MendPage(uint32_t p, std::vector<uint32_t>& doubtful, std::vector<uint32_t>& unwritten) {
   const uint32_t first = p * kEntriesPerPage;
   TablePage page;
@@ -74,7 +74,7 @@ Result<std::vector<uint32_t>> ReplicaFile::FindDoubtful() {
     }
   }
   TRY(ClearBlocks(unwritten));
-  // Sync even if st_blocks is unchanged: punching out part of a large file system block frees nothing.
+  // Sync even if the file's allocated size is unchanged: a hole within a large file system block frees no space.
   if (!unwritten.empty()) {
     TRY(file_->SyncData());
   }
@@ -114,10 +114,10 @@ Status ReplicaFile::KeepLost(const std::vector<uint32_t>& blocks) {
   return file_->SyncWithTimes();
 }
 
-// Call before `write`. Handles the blocks that it covers and that are listed as lost (good on no replica). Such a block
-// stays listed during its first rewrite, because a power cut could leave the damaged content. If it matches its
-// checksum by now, a client may have synced it. So durably unlist it, or a power cut during `write` would make it count
-// as lost again.
+// Call before applying `write`. A block that was good on no replica is listed as lost, and stays listed during its
+// first rewrite, because a power cut could leave the damaged content.
+// If `write` changes a listed block that already matches its checksum again, this function durably unlists the block. A
+// client may have synced that data, and a power cut during `write` must not make it count as lost.
 Status ReplicaFile::ForgetLost(const WriteOperation& write) {
   std::vector<uint32_t> listed, good;
   {

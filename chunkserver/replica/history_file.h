@@ -26,16 +26,16 @@ struct HistoryHeader {
   std::array<char, 8> magic{'S', 'H', 'O', 'A', 'L', 'H', 'I', 'S'};
   uint32_t format = 1;
   uint8_t clean = 0;        // the process that wrote this stopped cleanly
-  uint8_t listed = 0;       // DIR/suspects lists some possibly outdated replicas
-  uint8_t all_suspect = 0;  // treat all replicas as possibly outdated, e.g. as DIR/suspects could not be written
+  uint8_t listed = 0;       // 1 if the file DIR/suspects names any replicas that may be outdated
+  uint8_t all_suspect = 0;  // 1: all replicas may be outdated; set e.g. if their list could not be saved
   uint8_t unused = 0;
   uint64_t disk = 0;  // the directory's random id
   uint64_t mark = 0;
-  uint64_t run = 0;                  // RunMark::run
-  int64_t started_ns = 0;            // when its process began to use the directory
+  uint64_t run = 0;                  // the directory's run number, which changes after each unclean stop (RunMark::run)
+  int64_t started_ns = 0;            // when the server process began to use the directory
   int64_t seen_ns = 0;               // when the process wrote this header
   std::array<char, 440> identity{};  // a copy of DIR/identity, padded with zeros
-  uint64_t files = 0;                // DigestOfFiles at the stop; valid only if `clean` is set
+  uint64_t files = 0;                // digest of the replica files' names and mtimes at shutdown; valid only if `clean`
   uint64_t checksum = 0;
 
   void SetIdentity(const DirectoryIdentity& value);
@@ -44,8 +44,8 @@ struct HistoryHeader {
 };
 static_assert(sizeof(HistoryHeader) == 512);
 
-// The write progress counters (marks) of other servers' data directories, kept in case the metaserver is restored from
-// a backup that has only old ones.
+// Copies of the write progress counters (marks) of other servers' data directories. A metaserver that was restored from
+// a backup has only old values, and can get newer ones from these copies.
 struct WitnessedMarks {
   static constexpr uint64_t kOffset = 4096;
   struct One {
@@ -62,10 +62,12 @@ static_assert(sizeof(WitnessedMarks) == 4096);
 struct LastWrite {
   static constexpr uint64_t kOffset = 8192;
   static constexpr size_t kPlaces = 8192;
-  uint64_t replica = 0;   // checksum of chunk, instance and version
-  uint64_t number = 0;    // the write's number
-  uint64_t seal = 0;      // checksum of the last written page of the checksum table; 0 once another write has begun
-  uint32_t sequence = 0;  // low 32 bits of ReplicaState::sequence
+  uint64_t replica = 0;  // identifies the replica: a hash of its chunk, instance and version
+  uint64_t number = 0;   // the write's position in the replica's sequence of writes
+  // The checksum that page `page` of the replica's checksum table had after the write. A file with another value there
+  // lacks the write. 0 once the next write has begun, which disables that comparison.
+  uint64_t seal = 0;
+  uint32_t sequence = 0;  // low 32 bits of the sequence number in the file's state page at that write
   uint8_t page = 0;
   std::array<uint8_t, 3> check{};  // the low bytes of the checksum of the preceding fields
 

@@ -1,4 +1,4 @@
-// What may be done with a replica, by its state. Pure.
+// The state flags of a replica, and which uses of the replica each flag forbids. No I/O.
 #pragma once
 
 namespace shoal {
@@ -6,27 +6,28 @@ namespace shoal {
 // Bit flags that describe a replica's state.
 struct Standing {
   using Bits = unsigned;
-  static constexpr Bits kUnwritten = 1;  // it has no file yet; its first write, or the end of a copy, creates one
+  static constexpr Bits kUnwritten = 1;  // the replica has no file yet; its first write or a finished copy creates it
   static constexpr Bits kDropped = 2;
-  // It was removed from its chunk, and is unused until a recovery raises its version.
+  // The metaserver has removed the replica from its chunk. The file is kept, but serves no clients unless a recovery
+  // brings it back.
   static constexpr Bits kSetAside = 4;
-  static constexpr Bits kBad = 8;  // no longer to be trusted
+  static constexpr Bits kBad = 8;  // the whole replica is unreliable, for example after a failed sync
   // Some blocks don't match their checksums. The others are good, and the next recovery repairs the replica.
   static constexpr Bits kDamaged = 16;
-  static constexpr Bits kSuspect = 32;  // it may be an old copy
+  static constexpr Bits kSuspect = 32;  // the file may have been replaced by an older copy of itself
   static constexpr Bits kPart = 64;     // it is a part of an erasure-coded chunk
 };
 
 enum class ReplicaUse {
   kOpen,     // open the file, or read it for a recovery
-  kRead,     // read blocks with their checksums; class Trust then decides if they are current
+  kRead,     // read blocks with their checksums; whether the file is outdated is checked separately
   kAdmit,    // accept a new write
   kApply,    // carry out a write that was already accepted
   kSync,     // sync the file, for any reason
   kConfirm,  // tell a client that its writes are durable
   kScrub,
   kRecover,  // stop writes and raise the version, in a recovery
-  kRecall,   // bring back a replica that has left its chunk's record
+  kRecall,   // tell the metaserver that a replica removed from its chunk could be used again
 };
 
 // Returns the state flags that forbid `use`. Any one of them is enough.

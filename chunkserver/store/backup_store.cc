@@ -11,7 +11,7 @@
 namespace shoal {
 namespace {
 
-constexpr uint64_t kScrubbedAtOffer = 32 << 20;  // bytes
+constexpr uint64_t kScrubbedAtOffer = 32 << 20;  // bytes of the stored backup to verify each time a backup is offered
 
 std::string BackupsOn(const Disk& disk) { return disk.path() + "/" + kBackupsFolder; }
 std::string BackupOn(const Disk& disk, uint32_t incarnation) {

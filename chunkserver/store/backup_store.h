@@ -39,8 +39,8 @@ class BackupStore {
   const std::string server_uuid_;
   Disk* receiving_ = nullptr;          // the disk that receives the files missing from the last offer, or null
   std::unique_ptr<DiskFile> partial_;  // the file being received; kept open so that its sync reports every failed write
-  std::string scrubbed_;               // the table that was last reread
-  std::set<std::string> damaged_;      // damaged tables, which are kept until replacements arrive
+  std::string scrubbed_;               // name of the LevelDB table file that ScrubSome last verified
+  std::set<std::string> damaged_;      // names of corrupt table files, which are kept until replacements arrive
   WorkQueue queue_{"backups", 16, 1, Duration{0}};
 };
 

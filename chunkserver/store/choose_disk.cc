@@ -9,9 +9,10 @@ namespace {
 
 constexpr std::chrono::duration<double> kUsualRequest = 100ms;  // the longest that a request normally takes
 
-// Returns the disk's weight in the random choice for a new replica. It is proportional to free bytes, so that all disks
-// fill up at the same time. It falls to a quarter if the disk has twice as many requests as it runs at once, or if one
-// has run for twice the usual time. The latter detects a hung disk before its queue grows.
+// Returns the disk's weight in the random choice for a new replica. The weight is proportional to free bytes, so that
+// all disks fill up at the same time. It is divided by the square of the disk's overload, which is the larger of:
+// - its queued and running requests, relative to the number that it runs at once;
+// - the age of its oldest running request, relative to kUsualRequest. This detects a hung disk before its queue grows.
 double WeightOfDisk(const Disk& disk) {
   DiskQueue& work = disk.work();
   const double queue = static_cast<double>(work.size()) / static_cast<double>(work.depth());

@@ -56,7 +56,8 @@ Task<void> Marks::Keep(std::shared_ptr<Connection> connection, Duration interval
     directory.told = {};
     directory.disk->history().suspects().WantAll();
   }
-  // Send one more request after each report, to fetch what other servers reported at the same time.
+  // After each request that carried news, send one more. Its answer brings the write progress counters that other
+  // servers have reported meanwhile.
   bool again = false;
   while (supported_ && !stopping_ && keeper_ == self && !connection->closed()) {
     news_ = false;

@@ -40,17 +40,19 @@ class Marks {
   // The reporting state of one data directory.
   struct Directory {
     Disk* disk = nullptr;
-    bool compared = false;     // this process has compared it with the metaserver's record
-    uint64_t accepted = 0;     // the id in the metaserver's record of this path, once the mismatch has been handled
-    History::Position told{};  // the last position that the metaserver has acknowledged
+    bool compared = false;  // this process has compared the directory with the metaserver's record of it
+    // If the metaserver has another directory on record at this path, that directory's id. It keeps the mismatch from
+    // being handled twice.
+    uint64_t accepted = 0;
+    History::Position told{};  // the directory's write progress as the metaserver last acknowledged it
   };
   Task<void> Judge(Directory* directory, const pb::MarksResponse* response);
   Task<void> WentBack(Disk* disk, uint64_t above, bool other);
   Task<void> DoubtTouched(Disk* disk, const pb::DiskMark* known);
   Task<bool> IsConfirmed(Disk* disk);
   Task<void> RefuseUnmounted(Disk* disk, const pb::DiskMark* known);
-  // Fills `request`, and appends each directory's position to `positions`. Returns whether there is anything new to
-  // send.
+  // Fills `request` with the directories' write progress, warnings and possibly outdated replicas, and appends each
+  // directory's progress to `positions`. Returns whether there is anything new to send.
   bool Fill(pb::MarksRequest* request, std::vector<History::Position>* positions);
   void AddSuspects(pb::MarksRequest* request);
   void Hear(const pb::MarksResponse& response);

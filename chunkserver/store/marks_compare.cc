@@ -54,8 +54,8 @@ Task<Status> Marks::Compare(std::shared_ptr<Connection> connection, bool registe
   supported_ = reply.has_value();
   if (!supported_) co_return Status();
   for (Directory& directory : directories_) {
-    // Skip a failed disk only if it is empty or was compared already. Its replicas can still be read, so they must be
-    // checked once for being outdated.
+    // A failed disk's replicas can still be read, so it too must be checked once for being outdated. Skip it if that
+    // has been done, or if it has no replicas.
     if (directory.disk->failed() && (directory.compared || directory.disk->replicas() == 0)) continue;
     co_await Judge(&directory, &reply->message);
   }

@@ -5,8 +5,9 @@
 namespace shoal {
 namespace {
 
-constexpr size_t kUnsyncedMore = 512;  // files with unsynced writes that may stay open beyond the bound
-constexpr int kCloseAttempts = 16;     // most files that one Add tries to close
+// Files with unsynced writes are closed only once the limit on open files is exceeded by more than this.
+constexpr size_t kUnsyncedMore = 512;
+constexpr int kCloseAttempts = 16;  // most files that one Add tries to close
 
 struct ClosingFile {
   std::shared_ptr<Replica> replica;

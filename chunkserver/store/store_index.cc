@@ -73,8 +73,8 @@ ChunkVersion ReplicaStore::VersionOf(ChunkId chunk, InstanceId instance) {
   return {};
 }
 
-// Frees the unused Replica objects in the next 1/`share` of the shards. A replica on a list of open, dirty or cleanable
-// replicas is referenced by that list, and so is kept.
+// Frees the unused Replica objects in one `share`-th of the shards, continuing after the previous call. A replica that
+// is open, unsynced or waiting to have its dirty flags cleared is still referenced by a list, and so is kept.
 void ReplicaStore::ReleaseIdle(size_t share) {
   size_t released = 0;
   for (size_t done = 0; done < shards_.size(); done += share) {
@@ -85,8 +85,8 @@ void ReplicaStore::ReleaseIdle(size_t share) {
     });
   }
   freed_ += released;
-  // malloc keeps the freed memory, as it lies between the index's allocations. Return it to the system, but only when
-  // nothing more was freed, since a busy server would need it again.
+  // malloc does not give the freed memory back to the system, because it lies between live allocations. So call
+  // malloc_trim, but only after a pass that freed nothing: a busy server would need the memory again.
   if (released == 0 && freed_ >= kWorthTrimming && freed_.exchange(0) > 0) malloc_trim(0);
 }
 
@@ -95,7 +95,8 @@ void ReplicaStore::LetGo(std::shared_ptr<Replica> replica) {
     Shard& shard = ShardOf(replica->chunk);
     std::lock_guard lock(shard.mutex);
     const auto live = shard.replicas.find(replica->name());
-    const long ours = listed ? 3 : 2;  // references held by the shard, this call and, if listed, open_
+    // The references if nobody else uses it: the shard's, this call's, and open_'s if `listed`.
+    const long ours = listed ? 3 : 2;
     if (live == shard.replicas.end() || live->second != replica || replica.use_count() != ours) return false;
     if (!replica->was_only_read() || !replica->PutToRest()) return false;
     shard.replicas.erase(live);

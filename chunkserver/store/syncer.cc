@@ -7,7 +7,7 @@
 namespace shoal {
 namespace {
 
-constexpr size_t kSyncFilesOneByOne = 64;  // with more dirty files than this, one syncfs replaces their syncs
+constexpr size_t kSyncFilesOneByOne = 64;  // above this many dirty files, use one syncfs instead of a sync per file
 
 void WarnUnless(const Disk& disk, const Status& synced) {
   if (!synced) LogWarning("{}: {}", disk.path(), synced.error().message);
@@ -91,8 +91,8 @@ Status Syncer::CleanFile(Replica& replica) {
   ReplicaFile& file = *due.file;
   // If the file was reopened after its last sync, the new ReplicaFile doesn't know of that sync, so tell it.
   if (!file.unsynced() && !file.in_doubt()) file.Synced(due.through);
-  // If the file was in use during the syncfs that synced it, it still lists regions as unsynced, and their flags can't
-  // be cleared. So sync this file again.
+  // The file may have been synced by a syncfs while it was in use. It then still counts some regions as unsynced, and
+  // would not clear their dirty flags. So sync this file again.
   if (file.written_regions().any()) {
     io.unlock();
     TRY(file.Sync(due.through));
@@ -117,8 +117,8 @@ bool Syncer::AwaitsTurn(const Held& replica) {
 
 void Syncer::WriteBack(Disk& disk, Duration age) {
   std::vector<Held> waiting = disk.DirtySince(age);
-  // This many replicas are synced with one syncfs, which covers all files. So include the younger dirty replicas too,
-  // and the next syncfs is not needed so soon.
+  // With this many replicas, one syncfs is used, which syncs every file anyway. So count the more recently written
+  // replicas as synced too, which postpones the next syncfs.
   if (waiting.size() > kSyncFilesOneByOne) waiting = disk.DirtyReplicas();
   if (waiting.size() <= kSyncFilesOneByOne && disk.work().depth() < kSolidDepth)
     std::erase_if(waiting, [this](const Held& replica) { return AwaitsTurn(replica); });
@@ -150,7 +150,7 @@ Status Syncer::Sweep(Disk& disk, const std::vector<Held>& dirty) {
     uint64_t edits;
   };
   std::lock_guard sweeping(disk.sweeping());
-  // Set if a replica has already had an I/O error, for example in another thread's syncfs just before this one.
+  // Holds the I/O error of a replica that has failed already, for example in another thread's syncfs just before.
   Status lost;
   std::vector<Before> before;
   for (const Held& replica : dirty) {

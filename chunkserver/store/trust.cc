@@ -23,8 +23,8 @@ void Weigh(Replica& replica, const ReplicaSigns& signs) {
   if (age == ReplicaAge::kAllInDoubt) replica.DoubtAll();
   if (age != ReplicaAge::kSuspect) return;
   History& history = replica.disk.history();
-  // Warn the operator only once, and not if the metaserver lists the chunk as recently written (`touched`): a crash
-  // just before that write would look the same as an old copy.
+  // Warn the operator only once per replica. Don't warn if the chunk was being written when this server crashed
+  // (`touched`): the crash alone may explain the missing write.
   const bool is_news = !replica.suspect() && !signs.touched;
   history.suspects().Add({replica.name()});
   if (!is_news) return;
@@ -123,7 +123,7 @@ Result<WriteEffect> Trust::Apply(const Held& replica, ReplicaFile& file, const W
     MarkDamaged(replica, applied.error());
     if (file.Mend(false).value_or(0) > 0) applied = file.Apply(job.write, disk.intent());
   }
-  // If the write flagged no region as being written after all, stop reporting the chunk as recently written.
+  // The chunk was listed above as recently written. Undo that if the write has left no dirty region in the file.
   if (touches && file.dirty_regions().none()) history.Untouch(replica->chunk);
   if (!applied) return applied;
   // A newly created replica has no older copy, so its write needs no record.
@@ -145,7 +145,7 @@ void Trust::ReportDoubt(const Held& replica, const Error& why) {
     report = ReportOfReplica(*replica);
     report.set_in_doubt(true);
     in_doubt_.insert_or_assign(replica.get(), report);
-    // Stop if the replica has a report already: a report of damage triggers a recovery too.
+    // Don't report the replica twice. If it was reported as damaged, the metaserver starts a recovery anyway.
     if (!bad_.emplace(replica.get(), std::pair(report, why)).second) return;
   }
   LogInfo("{} needs a recovery: {}", replica->Describe(), why.message);

@@ -11,8 +11,9 @@
 
 namespace shoal {
 
-// Records which replicas are bad, damaged or in need of a recovery, and passes each new finding to the log and the sink
-// once. Owned by the ReplicaStore. Thread-safe; methods that must run on a disk thread say so.
+// Records which replicas are unusable ("bad"), have some corrupt blocks ("damaged"), or need a recovery. Logs each new
+// finding once, and passes it to a callback. Owned by the ReplicaStore. Thread-safe; methods that must run on a disk
+// thread say so.
 class Trust {
  public:
   // Receives each new report about a replica, on any thread.
@@ -27,9 +28,9 @@ class Trust {
   void MarkBad(const Held& replica, const Error& why) { Report(*replica, why, false); }
   // Marks the replica as having some damaged blocks. This is remembered across restarts.
   void MarkDamaged(const Held& replica, const Error& why) { Report(*replica, why, true); }
-  // Handles an error from reading or changing the replica. After kCorrupt, the replica is marked as having damaged
-  // blocks. After most other errors, the whole replica is marked as bad. A lack of resources, or a read-only disk with
-  // nothing unsynced, is recorded against the disk only.
+  // Handles an error from reading or changing the replica. kCorrupt means that only some blocks are damaged. Most other
+  // errors mark the whole replica as unusable. A lack of resources, or a read-only disk with nothing unsynced, is
+  // recorded as the disk's problem and leaves the replica unmarked.
   void Judge(const Held& replica, const Error& why);
   // Tries to repair the file's header and checksum table after a kCorrupt error. Returns whether it repaired anything.
   // Call on a disk thread, without holding Replica::io.
@@ -51,20 +52,21 @@ class Trust {
 
   // ---- reports ----
 
-  // Reports that some of the replica can't be read until a recovery has checked it.
+  // Reports to the metaserver that the replica may have lost writes, and needs a recovery before all of it can be read.
   void ReportDoubt(const Held& replica, const Error& why);
-  // Withdraws the replica's reports that no longer apply. Call after raising its version, retiring it or deleting it.
+  // Forgets the replica's problem reports that no longer apply. Call after raising the replica's version, taking it out
+  // of service or deleting it.
   void Review(const Replica& replica);
   // Returns the reports of up to `max` replicas on `disk` that need a recovery, including those that are also damaged.
   std::vector<pb::ReplicaReport> InDoubt(const Disk& disk, size_t max) const;
-  // Returns up to `max` reports of replicas that are bad or need a recovery, and that `wanted` accepts. Continues
-  // round-robin after the last report that the previous call examined.
+  // Returns up to `max` reports of replicas that are faulty or need a recovery, skipping those for which `wanted` is
+  // false. Each call continues round-robin where the previous one stopped.
   BadReports NextBadReports(size_t max, const std::function<bool(const pb::ReplicaReport&)>& wanted);
-  // Returns and clears the set of damaged replicas in which a write has replaced blocks that were good on no replica.
+  // Returns the replicas in which writes have overwritten lost blocks (good on no replica) since the last call.
   // Reporting them to the metaserver again triggers a recovery, which finds out what damage remains.
   std::set<InstanceId> TakeReportsToRepeat();
-  // Returns false if a write or sync of a replica on `disk` has failed. What that left on the disk must not be trusted
-  // after the next startup either.
+  // Returns false if a write or sync of a replica on `disk` has failed. The shutdown must then not be recorded as
+  // clean, or the next startup would trust that replica's file.
   bool AllTrusted(const Disk& disk) const;
 
  private:
@@ -72,11 +74,12 @@ class Trust {
 
   ChunkMetrics& metrics_;
   const BadSink sink_;
-  mutable Mutex mutex_;  // taken before a replica's own, and after any other
+  mutable Mutex mutex_;  // lock order: after all other locks, except a Replica's internal mutex
   std::map<const Replica*, std::pair<pb::ReplicaReport, Error>> bad_ SHOAL_GUARDED_BY(mutex_);
   std::map<const Replica*, pb::ReplicaReport> in_doubt_ SHOAL_GUARDED_BY(mutex_);
   std::set<InstanceId> to_repeat_ SHOAL_GUARDED_BY(mutex_);
-  const Replica* last_reported_ SHOAL_GUARDED_BY(mutex_) = nullptr;  // only a position in bad_; may dangle
+  // Where NextBadReports continues in bad_. Never dereference it: the replica may have been freed.
+  const Replica* last_reported_ SHOAL_GUARDED_BY(mutex_) = nullptr;
 };
 
 }  // namespace shoal

@@ -112,8 +112,7 @@ Task<Status> LinkPath(Shared* shared, std::string existing, std::string path) {
 }
 
 Task<Status> SymlinkPath(Shared* shared, std::string target, std::string path) {
-  if (target.empty())
-    co_return Fail(ErrorCode::kNotFound, "the target is empty");  // before any other error, as in Linux
+  if (target.empty()) co_return Fail(ErrorCode::kNotFound, "the target is empty");  // Linux checks this first too
   CO_TRY_ASSIGN(const Shared::Place place, co_await PlaceOfLink(shared, std::move(path)));
   CO_TRY(co_await shared->engine->Symlink(shared->cred, place.parent, place.name, target));
   co_return Status{};

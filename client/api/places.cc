@@ -44,7 +44,8 @@ Task<Status> LearnServers(Link* link, const pb::Replica* wanted) {
   const auto now = std::chrono::steady_clock::now();
   if (link->servers.contains(wanted->server()) && now - link->servers_known < kServersStay) co_return Status{};
   Result<pb::ListServersResponse> all = co_await link->engine->ListServers();
-  if (!all && all.error().code == ErrorCode::kAccessDenied) {  // a client key may not list servers: use the address
+  // This client's key does not allow listing servers, so derive the host name from the replica's address.
+  if (!all && all.error().code == ErrorCode::kAccessDenied) {
     const std::string address = FirstAddress(wanted->address());
     link->servers[wanted->server()] = {address.substr(0, address.rfind(':')), "", address};
     link->servers_known = now;
@@ -54,7 +55,8 @@ Task<Status> LearnServers(Link* link, const pb::Replica* wanted) {
   for (const pb::ServerStatus& server : all->servers()) {
     link->servers[server.id()] = {server.host(), server.rack(), FirstAddress(server.address())};
   }
-  link->servers.try_emplace(wanted->server());  // cache an empty entry if unlisted, to avoid asking each time
+  // If the metaserver did not list the server, cache an empty entry, to avoid asking again each time.
+  link->servers.try_emplace(wanted->server());
   link->servers_known = now;
   co_return Status{};
 }

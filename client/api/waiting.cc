@@ -26,7 +26,7 @@ LongCall::LongCall() {
 }
 
 LongCall::~LongCall() {
-  if (--watching.calls == 0) watching.asks = false;  // the watch callback may have thrown, leaving this set
+  if (--watching.calls == 0) watching.asks = false;  // still set if the watch callback threw an exception
 }
 
 void LongCall::SetWatch(Watch watch) { watching.watch = std::move(watch); }

@@ -79,7 +79,9 @@ task_internal::Detached AwaitFor(client::Engine& engine, Task<T> task, std::shar
     given_up = call->given_up;
     if (!given_up) {
       call->result.emplace(std::move(result));
-      keep.reset();  // the caller must be the last owner, or its process could exit before the session is closed
+      // Release this reference before the caller wakes. If this thread held the last one, the process could exit before
+      // the client's session is closed.
+      keep.reset();
     }
   }
   call->over.store(true, std::memory_order_relaxed);

@@ -16,14 +16,16 @@ class Journal;
 struct ClientOptions {
   std::vector<Address> meta;  // metaservers, tried in turn
   ClusterKey key;
-  std::string name = "client";       // shown by `shoal status`: "mount:/mnt/x"
-  std::string subdir;                // the engine's root: a directory of the file system ("" or "/": its root)
+  std::string name = "client";  // the client's name in `shoal status`, such as "mount:/mnt/x"
+  std::string subdir;           // the directory that this client sees as its root; "" or "/": the whole file system
   Duration timeout = kMountTimeout;  // how long an operation waits for an absent metaserver or chunkservers
-  bool open_session = true;          // false: only for ClusterStatus, ListServers, StatPath, Fsck and Scrub
-  size_t write_memory = 64 << 20;    // limit on all unacknowledged write bytes; writers wait above it
-  size_t gather_bytes = kMaxIo;      // a chunk's buffered writes are sent once they reach this size
-  Duration gather_age = 1s;          // buffered writes are sent once they are this old
-  bool flush_on_close = false;       // if true, CloseNow refuses a file that has unwritten data
+  // Whether to open a session with the metaserver. Without one, only ClusterStatus, ListServers, StatPath, Fsck and
+  // Scrub may be called.
+  bool open_session = true;
+  size_t write_memory = 64 << 20;  // limit on all unacknowledged write bytes; writers wait above it
+  size_t gather_bytes = kMaxIo;    // a chunk's buffered writes are sent once they reach this size
+  Duration gather_age = 1s;        // buffered writes are sent once they are this old
+  bool flush_on_close = false;     // if true, closing a file waits until its buffered writes are flushed
   // Bytes fetched ahead of a sequential reader; 0 disables that. A value up to kSmallFileBytes enables read-ahead only
   // for small files (FilePrefetcher) and for series of small reads.
   size_t read_ahead = 4 << 20;
@@ -34,19 +36,19 @@ struct ClientOptions {
   // How long to wait for the answer to a write, from its arrival at the chunkserver, before asking the metaserver to
   // recover the chunk.
   Duration write_try = 2s;
-  Duration avoid_server = 5s;  // a server that failed is not the first choice for this long
-  // Once an operation that was reported to the program as done (client/cache/early.h) has been unanswered for this
-  // long, further operations wait for the metaserver, since it may be down. Ignored if the round trip to the metaserver
-  // is long.
+  Duration avoid_server = 5s;  // after a chunkserver was slow or unreachable, reads prefer others for this long
+  // Some metadata operations return to the program before the metaserver has executed them (client/cache/early.h). If
+  // one stays unanswered for this long, the metaserver may be down, so further operations wait for their answers.
+  // Ignored if the round trip to the metaserver is long.
   Duration early_patience = 20ms;
   std::string cluster{};  // the required cluster's UUID; empty: stay with the first cluster that answers
   // Number of threads, counting the event loop and those that process the data of large reads and writes; 0: chosen
   // from the number of processors.
   uint32_t threads = 0;
   static constexpr uint32_t kMaxThreads = 64;
-  // A mount's shared memory, from which another process can take over. Null if there is no takeover.
+  // Shared memory in which a mount records its state, so that another process can take the mount over. May be null.
   std::shared_ptr<Journal> journal{};
-  std::string cache{};      // the directory of a DiskCache; empty: none
+  std::string cache{};      // directory for caching file data on a local disk; empty: no such cache
   uint64_t cache_size = 0;  // bytes that the cache may use in that directory
   static constexpr uint64_t kMinCacheSize = 16 << 20;
 };

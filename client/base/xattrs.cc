@@ -76,9 +76,11 @@ std::optional<std::vector<std::string>> CachedXattrNames(const Attr& attr, const
   if (!list || list->partial) return std::nullopt;
   std::vector<std::string> names;
   for (const XattrList::One& one : list->all) {
-    if (one.name == kCapabilityXattr) return std::nullopt;  // a write in flight may be about to remove it
+    // A write removes a file's capability attribute, and one may be in flight, so ask the metaserver.
+    if (one.name == kCapabilityXattr) return std::nullopt;
     const bool hidden = one.name.starts_with("trusted.") && !IsRootInCluster(cred);
-    if (hidden && cred.privileges) return std::nullopt;  // CAP_SYS_ADMIN may reveal it, so ask the metaserver
+    // A caller with CAP_SYS_ADMIN may be allowed to see trusted.* names, so let the metaserver decide.
+    if (hidden && cred.privileges) return std::nullopt;
     if (!hidden && one.name != kFlagsXattr) names.push_back(one.name);
   }
   return names;

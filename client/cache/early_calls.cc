@@ -62,7 +62,7 @@ void EarlyCalls::CompareOne(const Attr& foreseen, Attr told) {
 // leases during the call, so the operation may have been executed already.
 void EarlyCalls::Failed(pb::Method method, const google::protobuf::MessageLite& request, const Cred& cred,
                         const Error& error, bool leases_lost, const std::vector<Attr>& foreseen, const Attr* before) {
-  if (error.code == ErrorCode::kCancelled) {  // the client is shutting down, and will not resend it
+  if (error.code == ErrorCode::kCancelled) {  // the client is shutting down, and will not resend the request
     LogError("{} was reported as done, and is lost unless the metaserver has got it", pb::Method_Name(method));
     core_.write_errors.Add();
     return;

@@ -14,7 +14,8 @@ namespace shoal::client {
 const Attr* AsyncOperations::OwnInode(const Cred& cred, InodeId id) const {
   const Attr* known = IsPossible(cred) ? core_.leases.Own(id) : nullptr;
   if (!known || known->nlink == 0 || !IsUnrestricted(*known)) return nullptr;
-  if (!S_ISDIR(known->mode) && (known->mode & kSpecialBits)) return nullptr;  // writes and chown clear set-ID bits
+  // Writes and chown may clear set-ID bits, so leave files that have them to the metaserver.
+  if (!S_ISDIR(known->mode) && (known->mode & kSpecialBits)) return nullptr;
   const StatePtr state = core_.Find(id);
   const bool is_changing = state && !state->IsClean() && (state->uncommitted.IsUnderWay() || state->writes_blocked);
   return is_changing ? nullptr : known;
@@ -68,7 +69,8 @@ std::optional<Opened> AsyncOperations::Open(const Cred& cred, InodeId inode, int
   const bool directory = known && S_ISDIR(known->mode) && !writes;
   if (!known || !(S_ISREG(known->mode) || directory) || known->nlink == 0) return std::nullopt;
   if (writes && (!core_.may_write || !core_.leases.Own(inode))) return std::nullopt;
-  if (writes && IsExecutableFile(known->mode)) return std::nullopt;  // another client may be running it
+  // Another client may be executing the file, which forbids opening it for writing. Only the metaserver knows.
+  if (writes && IsExecutableFile(known->mode)) return std::nullopt;
   constexpr uint32_t kAccess[] = {R_OK, W_OK, R_OK | W_OK, R_OK | W_OK};
   if (!MayAccess(*known, cred, flags & kOpenToExecute ? X_OK : kAccess[flags & O_ACCMODE])) return std::nullopt;
   if (core_.WritesBack(inode)) return std::nullopt;

@@ -42,7 +42,8 @@ std::optional<XattrOutcome> PredictAcl(const Attr& known, const Cred& cred, std:
 }
 
 // Predicts the result of setting or removing a user.* attribute, mirroring metaserver/ops/xattr.cc. Returns nothing if
-// the request may fail. That includes any existing value being unknown, since the inode might then have no room.
+// the request may fail. It may if some existing value is not cached: the inode's attributes could exceed their size
+// limit.
 std::optional<XattrOutcome> PredictUserXattr(const Attr& known, const Cred& cred, std::string_view name,
                                              std::optional<std::string_view> value, uint32_t flags) {
   constexpr std::string_view kUserSpace = "user.";

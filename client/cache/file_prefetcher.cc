@@ -45,8 +45,8 @@ std::shared_ptr<ReadAhead> FilePrefetcher::Open(const Handle& handle) {
   const InodeId inode = handle.inode();
   if (handle.writes() || core_.options.read_ahead == 0 || !IsSmall(state->attr) || !state->IsClean()) return nullptr;
   const bool larger = state->attr.size > kSmallFileBytes;
-  // `shoal cache show` and `shoal cache drop` open files with O_DIRECT and must not fill the disk cache, so don't
-  // fetch.
+  // Don't prefetch for an O_DIRECT open if the file is large or a disk cache is in use. `shoal cache show` and `shoal
+  // cache drop` open files that way, and must not fill the disk cache.
   if ((larger || !core_.options.cache.empty()) && (handle.flags() & O_DIRECT)) return nullptr;
   std::shared_ptr<ReadAhead> bytes = Take(inode);
   const bool guessed = bytes != nullptr;
@@ -136,7 +136,7 @@ void FilePrefetcher::FetchSome(const std::vector<InodeId>& guesses, const Cred& 
   int price = 0;
   bool urgent = !guessed;
   for (size_t i = 0; i < guesses.size(); ++i) {
-    // A file with several names may be listed twice.
+    // A file with hard links may appear in `guesses` twice, so skip one that is already chosen.
     if (!IsWorthFetching(guesses[i], acting) || std::ranges::find(chosen, guesses[i]) != chosen.end()) continue;
     const int more = PriceOf(*core_.leases.Find(guesses[i]));
     if (price + more > most) break;

@@ -54,8 +54,8 @@ class FilePrefetcher {
     int price = 0;
   };
   static constexpr Duration kLately = 1s;
-  // Prefetching is limited by a budget, credit_. This is what it costs per kSmallFileBytes (64 KiB) of a file. An open
-  // of a small file that was not prefetched adds 1 to the budget.
+  // The cost of prefetching kSmallFileBytes (64 KiB) of a file, in units of the prefetch budget (credit_). For
+  // comparison, opening a small file that was not prefetched earns one unit.
   static constexpr int kPrice = 4;
   static constexpr int kFirstCredit = 16 * kPrice;
 
@@ -80,9 +80,11 @@ class FilePrefetcher {
   std::array<InodeId, 8> latest_{};
   SteadyTime last_open_{};
   int credit_ = kFirstCredit;
-  int spent_ = 0;     // the prefetch budget spent on the files that are now in `fetched_`
-  int in_order_ = 0;  // rises with each open that follows the order of a directory listing, and falls with any other
-  int unread_ = 0;    // number of opened files above kSmallFileBytes that were fetched whole, but not read
+  int spent_ = 0;  // the prefetch budget spent on the files that are now in `fetched_`
+  // A score of whether programs open files in the order of a directory listing: each open adds or subtracts 1. From
+  // kInOrder on, the listing decides which files are prefetched.
+  int in_order_ = 0;
+  int unread_ = 0;  // number of opened files above kSmallFileBytes that were fetched whole, but not read
   std::vector<std::weak_ptr<ReadAhead>> watched_;
 };
 

@@ -174,8 +174,8 @@ bool LeaseKeeper::MaySuspend(InodeId inode) const {
 Task<void> LeaseKeeper::Suspend(InodeId inode, std::string name) {
   core_.ending.Recall(inode, LeaseMode::kShared, false);
   core_.leases.Suspend(inode, name);
-  // The metaserver checks permissions only when it learns of an open that this client has answered locally. So report
-  // all such opens now, before another client can change the permissions.
+  // This client may have opened the file without telling the metaserver, which checks permissions when it is told. So
+  // report such opens now, before another client can change the permissions.
   const StatePtr state = core_.Find(inode);
   if (state) opens_.ReportLate(state);
   co_await core_.session.EarlyAnswered();
@@ -258,8 +258,8 @@ Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64
   state->lease.BeginDrop();
   if (held.mode == LeaseMode::kShared && keep_shared) state->lease.TreatPages(FileLease::Pages::kDelayed);
   if (held.mode == LeaseMode::kShared && drop && state->IsClean()) state->lease.TreatPages(FileLease::Pages::kHeld);
-  // Invalidating the kernel's pages may wait for reads, so reads must be answered during this recall. But without a
-  // full lease the cached size may be stale, so hold reads back until the attributes are refreshed.
+  // Invalidating the kernel's pages may wait for reads, so reads must be answered during this recall. But if the lease
+  // was already gone or allowed only appends, the cached size may be stale. Then refresh the attributes first.
   if (!was_held || held.for_appends) {
     ServeReads(inode, false);
     if (drop && !held.directory && state->opens.count() > 0) (void)co_await core_.Refresh(state);
@@ -342,8 +342,8 @@ void LeaseKeeper::LoseAll(bool certain) {
     state->synced.clear();
     state->attr_in_doubt = true;
     ++state->data_epoch;
-    // Record the file's change counters, so that pending writes are applied only if no other client has changed the
-    // file.
+    // Remember the file's change counters at the loss of the lease. Pending writes are applied later only if the
+    // counters show that no other client has changed the file.
     const bool cached = caches_ && (held.contains(inode) || core_.WritesBack(inode));
     state->lease.Lose(state->attr, !state->IsClean(), cached);
   }
@@ -364,7 +364,7 @@ void LeaseKeeper::Inherit(JournalEntry entry) {
 }
 
 void LeaseKeeper::EndInheriting() {
-  // The mount's previous process may have died before recording this loss for the file, so record it again.
+  // Mark each of these files as having lost its lease: the mount's previous process may have died before doing so.
   for (const PendingInvalidations::One& one : inherited_lost_) {
     if (const StatePtr state = core_.Find(one.inode)) state->lease.Lose(state->attr, false, true);
   }
@@ -382,12 +382,13 @@ Task<void> LeaseKeeper::DiscardUnstored(StatePtr state) {
            core_.leases.NameOf(state->inode));
   uint64_t place = state->errors.count();
   state->errors.Add(LockLost().error());
-  // Handles that have lost their lock fail anyway, so mark the error as reported. Otherwise the next open would get it.
+  // A handle that has lost its lock gets an error anyway. So mark this write error as reported, or the file's next
+  // opener would get it.
   if (state->lock_users.HasLostHandles()) (void)state->errors.Report(&place);
   state->errors.Mute(true);
   state->lease.BeginDiscard();
   const Pin pin(core_, state);
-  co_await core_.loop.Yield();  // the caller may be in the middle of changing the session
+  co_await core_.loop.Yield();  // let the caller finish first: it may be in the middle of changing the session
   while (core_.inheriting) co_await core_.gate.WaitForChange();
   co_await writer_.Flush(state);
   state->lease.EndDiscard();

@@ -9,9 +9,11 @@
 
 namespace shoal::client {
 namespace {
-constexpr size_t kMaxRemembered = 250'000;  // entries: some 20 MB
+constexpr size_t kMaxRemembered = 250'000;  // above this many entries (some 20 MB), all listings are forgotten
 constexpr size_t kDirectoryWeight = 4;      // memory overhead of each added page, counted in entries
-constexpr size_t kStepsPerFile = 8;         // limits a walk through directories without files, or through a cycle
+// After visits at most this many entries per file requested. That ends a walk through directories without files, or
+// through a cycle.
+constexpr size_t kStepsPerFile = 8;
 }  // namespace
 
 void Listings::Add(InodeId directory, uint64_t cookie, const DirPage& page) {
@@ -19,7 +21,8 @@ void Listings::Add(InodeId directory, uint64_t cookie, const DirPage& page) {
   added_ += kDirectoryWeight + page.entries.size();
   Directory& known = directories_[directory];
   if (cookie == 0) known = Directory();
-  if (cookie != known.last_cookie) return;  // out of sequence, as when several programs list it at once
+  // Ignore a page that does not continue the last one, as when several programs list the directory at once.
+  if (cookie != known.last_cookie) return;
   unindexed_.push_back(directory);
   for (const DirEntry& entry : page.entries) {
     if (known.entries.size() % kLocatedAtOnce == 0) known.batches.push_back({.cookie = cookie});

@@ -22,8 +22,8 @@ class Listings {
   // A group of kLocatedAtOnce consecutive directory entries, whose data locations are prefetched together.
   struct Batch {
     uint64_t cookie = 0;    // the READ_DIR cookie at which the batch begins
-    SteadyTime asked{};     // when MetadataPrefetcher last checked or requested these locations
-    bool complete = false;  // a request for this batch has asked to recall other clients' exclusive leases
+    SteadyTime asked{};     // when the batch's data locations were last requested, or checked for being cached
+    bool complete = false;  // a request for this batch has also recalled other clients' exclusive leases on its files
   };
   // A file's position in the remembered listings. Valid until the next Add.
   struct Place {
@@ -54,10 +54,10 @@ class Listings {
   const Position* PositionOf(InodeId inode);
 
   std::unordered_map<InodeId, Directory> directories_;
-  // Filled only when a file is looked for, so that programs which only list don't pay for it.
+  // Where each inode appears in the listings. Built only on demand, so that programs which only list don't pay for it.
   std::unordered_map<InodeId, Position> positions_;
   std::vector<InodeId> unindexed_;  // directories with entries that are not in positions_ yet
-  size_t added_ = 0;                // entries added since the last clearing, plus an overhead per page
+  size_t added_ = 0;  // estimate of memory use, in entries; everything is cleared when it exceeds kMaxRemembered
 };
 
 }  // namespace shoal::client

@@ -182,14 +182,14 @@ Task<Result<std::optional<LockRange>>> Locks::Test(const Cred& cred, Key key, Lo
   co_return found;
 }
 
-// Sends a lock or unlock request to the metaserver. The request is idempotent, so it uses none of the session's slots
-// for detecting retries, which a blocked request would occupy for long.
+// Sends a lock or unlock request to the metaserver. Repeating it is harmless, so it bypasses the session's detection of
+// retries. That has a limited number of slots, and a blocked request would occupy one for long.
 Task<Status> Locks::Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait) {
   const InodeId inode(request.inode());
-  File& file = files_[inode];  // Tick does not erase the entry while a request is in flight
+  File& file = files_[inode];  // stays valid across co_await: Tick keeps entries with requests in flight
   const StatePtr state = core_.Find(inode);
-  // Ask to grant further locks locally (`keep`) only for regular files. That needs the lease, and a directory's lease
-  // can end before this client has answered the recall.
+  // `keep` asks for the right to grant the file's further locks locally. Ask only for regular files: the right depends
+  // on the lease, and a directory's lease can end before this client has answered the recall.
   request.set_keep(file.asked >= kOften && file.under_way == 0 && state && S_ISREG(state->attr.mode) &&
                    table_.HasFewer(inode, kMaxKept / 2));
   const int number = ++file.asked;
@@ -201,8 +201,8 @@ Task<Status> Locks::Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait
   --file.under_way;
   CheckSession();
   if (!response) co_return Fail(std::move(response).error());
-  // `alone` says that no other client has the file open. An older metaserver doesn't send it, so use `keep` instead,
-  // which only shows that no other client has locks.
+  // `alone` says that no other client has the file open. An older metaserver doesn't send it. Then fall back on `keep`,
+  // which is weaker: it only shows that no other client has locks on the file.
   HearUsers(inode, response->has_alone() ? response->alone() : response->keep(), owned ? since : 0);
   if (response->keep()) {
     file.granted = true;

@@ -67,12 +67,12 @@ class Locks {
     int asked = 0;         // lock requests sent since this entry was created
     int under_way = 0;     // lock requests and renewals in flight
     bool granted = false;  // the metaserver has delegated the file's locks to this client
-    // The logical time (LeaseBook::Now) just before the client asked to grant the file's locks by itself. It may do so
-    // only if it has had the exclusive lease ever since. 0: it may not.
+    // The logical time (LeaseBook::Now) just before the client asked for the right to grant the file's locks locally.
+    // That right is valid only if the client has held the file's exclusive lease ever since. 0: not valid.
     uint64_t since = 0;
     bool changed = false;    // locks were changed locally, so the metaserver's table is outdated
-    bool returning = false;  // RETURN_LOCKS is under way
-    bool renewable = false;  // the client may ask to renew the delegation
+    bool returning = false;  // the locks are being handed back to the metaserver (RETURN_LOCKS)
+    bool renewable = false;  // the metaserver allows this client to extend its right to grant the locks locally
   };
   // The state of a blocking call of Lock. It lives in that call's coroutine frame.
   struct Wait {

@@ -14,27 +14,32 @@
 namespace shoal::client {
 namespace {
 
-// Most entries and bytes in one prefetched page. That is 0.2 s on a 10 Mbit/s link.
+// Limits on the entries and the bytes in one prefetched page of a listing. 256 KiB take 0.2 s on a 10 Mbit/s link.
 constexpr uint32_t kListed = 2000, kListedBytes = 256 << 10;
-// Directory listings to prefetch when a program begins to walk a tree, and the most prefetches in flight at once.
+// kFirstWindow listings are prefetched when a program begins to walk a tree. At most kUnderWay prefetches are in
+// flight.
 constexpr size_t kFirstWindow = 2, kUnderWay = 32;
 constexpr size_t kMaxUnread = 20'000;  // limit on prefetched entries that no program has read yet
-// Prefetching of listings stops once the client has more leases than this. The limit is above the number of leases that
-// Engine::Forgotten retains after the kernel has dropped their inodes, so that those alone don't stop it.
+// Prefetching of listings stops once the client has more leases than this. The limit exceeds the number of leases that
+// the client keeps for inodes which the kernel has forgotten (Engine::Forgotten), so those alone can't stop it.
 constexpr size_t kMaxLeases = 150'000;
 constexpr size_t kMaxBelow = 4096;
 constexpr size_t kMaxDirectories = 10'000;  // most directories whose lookups are counted; then the counts are reset
-constexpr Duration kInARow = 2s;            // longest pause between two steps of one program's walk
-constexpr size_t kMaxUnopened = 100'000;    // limit on unopened files with prefetched locations: some 60 MB
-constexpr size_t kLocatedBeyond = 64;       // files to locate after the one being read, across directories
-constexpr uint32_t kManyListed = 8;         // after this many lookups in a directory, expect the rest to follow
-// Lookups trigger a listing of the whole directory only if it has at most kListedPerLookUp names per lookup so far, and
-// at most kMostListedAtOnce names.
+constexpr Duration kInARow = 2s;  // lookups, listings or reads that are less than this apart count as one series
+// Prefetching of data locations stops when this many files (some 60 MB) have them cached but were not opened.
+constexpr size_t kMaxUnopened = 100'000;
+// When a file is read, data locations are prefetched for this many following files, also in other directories.
+constexpr size_t kLocatedBeyond = 64;
+// After this many lookups in a directory, expect its other names to be looked up too, and fetch them in bulk.
+constexpr uint32_t kManyListed = 8;
+// A directory is listed whole to save lookups only if it has at most kMostListedAtOnce names, and at least one name in
+// kListedPerLookUp has been looked up already.
 constexpr uint64_t kListedPerLookUp = 100, kMostListedAtOnce = 100'000;
 // Exclusive leases slow down other clients, so request them only after kManyRemovals removals in a row, which suggests
 // that a whole tree is being removed. Retry at least every kLongestPause removals.
 constexpr uint32_t kManyRemovals = 8, kLongestPause = 256;
-// Longest pause within a series of removals; generous, as most are asynchronous and not seen here.
+// Removals that are less than this apart count as one series. It is long because this class sees only the removals that
+// wait for the metaserver, and most don't.
 constexpr Duration kRemovalsInARow = 5s;
 constexpr size_t kAlone = 4096, kMaxSearched = 50'000;
 
@@ -230,8 +235,9 @@ bool MetadataPrefetcher::LooksUp(const Cred& cred, InodeId directory) {
          !IsFull();
 }
 
-// If the names were already cached, a page that lacks attributes is requested again in the background, so that the
-// program does not wait for the lease recalls that this needs.
+// If the directory's names were cached before this call, the program is after their attributes. A page that lacks some
+// is then requested again in the background, so that the program does not wait for other clients to return their
+// leases.
 Task<void> MetadataPrefetcher::ListAll(const Cred& cred, InodeId directory) {
   const uint64_t since = core_.leases.Now();
   const bool names_known = core_.leases.held().at(directory).complete;
@@ -249,8 +255,8 @@ Task<void> MetadataPrefetcher::ListAll(const Cred& cred, InodeId directory) {
   removals_ = std::min(removals_, kManyRemovals - 1);
 }
 
-// Handles a lookup when the round trip to the metaserver is long. Prefetches the directory's first page at lookup 2, 4,
-// 8 and so on, or at once if the directory appeared in an earlier listing.
+// Handles a lookup when the round trip to the metaserver is long. Prefetches the first page of the directory's listing
+// at the 2nd, 4th, 8th... lookup in it (`count`), or at once if the directory appeared in an earlier listing.
 void MetadataPrefetcher::LooksUpFar(const Cred& cred, InodeId directory, uint32_t count) {
   last_look_up_ = Core::Now();
   if (!GoesDown(directory) && (count < 2 || !std::has_single_bit(count))) return;
@@ -332,14 +338,14 @@ Task<void> MetadataPrefetcher::AskForLocations(Cred cred, pb::ReadDirRequest req
   --locating_;
 }
 
-// Caches the data locations that came with a directory entry. Requires that the lease was held, and the file unchanged
-// by this client, since the request. Skips a file that is in use here, which gets its locations otherwise.
+// Caches the data locations that came with a directory entry. Requires that this client has held the file's lease, and
+// has not changed the file, since it sent the request. Skips a file that this client is already using.
 void MetadataPrefetcher::KeepLocation(const pb::DirEntry& entry) {
   const InodeId inode(entry.inode());
   if (core_.Find(inode) || core_.leases.HasLocations(inode)) return;
   const StatePtr state = core_.State(inode);
   for (const pb::Extent& extent : entry.extents()) locator_.Put(*state, extent);
-  core_.DropIfUnused(state);  // this moves the locations to the cache, for the next open
+  core_.DropIfUnused(state);  // destroying the unused state saves its locations in the cache, for the next open
   core_.leases.KeepLocationsLonger(inode);
   ++unopened_;
 }
@@ -353,8 +359,8 @@ void MetadataPrefetcher::Removes(const Cred& cred, pb::Method method, InodeId di
   removals_ = in_a_row ? removals_ + 1 : 1;
   if (!in_a_row) emptied_ = {};
   if (method == pb::RMDIR) emptied_ = directory;
-  // If round trips are short, try to acquire exclusive leases only at exponentially growing counts of removals, so that
-  // attempts that don't help become rare.
+  // If round trips are short, exclusive leases help less. Then request them only when the count of removals is a power
+  // of two or a multiple of kLongestPause, so that useless attempts become rare.
   const bool due = IsUseful() || std::has_single_bit(removals_) || removals_ % kLongestPause == 0;
   if (removals_ >= kManyRemovals && due && !taking_) core_.tasks.Spawn(TakeAlone(cred, directory));
 }

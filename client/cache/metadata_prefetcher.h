@@ -54,10 +54,10 @@ class MetadataPrefetcher {
  private:
   // A prefetched listing that no program has read yet.
   struct Page {
-    uint64_t since = 0;     // LeaseBook::Now before the request was sent
-    bool complete = false;  // requested with the attributes that other clients are changing
+    uint64_t since = 0;     // the logical time (LeaseBook::Now) before the request; reveals later changes
+    bool complete = false;  // the request also asked for attributes of files that other clients are changing
     bool arrived = false;
-    std::optional<DirPage> listing;  // unset if in flight, refused, or longer than one page
+    std::optional<DirPage> listing;  // unset while the request is in flight, if it failed, or if there are more pages
   };
   using PagePtr = std::shared_ptr<Page>;
   struct LookUps {
@@ -95,8 +95,9 @@ class MetadataPrefetcher {
   WaitList arrived_;
   size_t under_way_ = 0;
   std::deque<InodeId> below_;  // subdirectories seen in listings, in the order in which to prefetch them
-  // A program counts as walking a tree until walks_until_. Each time it enters another directory, window_ more
-  // directories are prefetched, and window_ doubles up to a limit. left_ of them are still to be requested.
+  // A program counts as walking a tree until the time walks_until_. Each time it enters another directory, the listings
+  // of window_ more directories are prefetched, and window_ doubles up to a limit. left_ counts the listings that are
+  // still to be requested.
   SteadyTime walks_until_{};
   size_t window_ = 0, left_ = 0;
   SteadyTime last_look_up_{};
@@ -109,7 +110,8 @@ class MetadataPrefetcher {
   Listings listings_;
   SteadyTime last_read_{}, reads_until_{};
   size_t locating_ = 0;  // requests for data locations in flight
-  size_t unopened_ = 0;  // approximate number of files located since counted_since_ but not opened
+  // About how many files got their data locations prefetched since counted_since_, but are unopened.
+  size_t unopened_ = 0;
   SteadyTime counted_since_{};
 
   SteadyTime last_removal_{};
