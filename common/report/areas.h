@@ -20,8 +20,8 @@ bool IsQuotaNear(const pb::AreaInfo& area);
 // Returns the quota's usage as text, such as "4 GiB of 5 GiB, 12 of 100 files".
 std::string QuotaText(const pb::AreaInfo& area);
 
-// For one user or group within a quota, these return the used fraction of its fuller limit, whether that is at least
-// 90%, and the usage as text.
+// For one user or group within a quota: OwnerFill returns the used fraction of the byte limit or the file limit,
+// whichever is higher. IsOwnerNear returns whether that is at least 90%. OwnerText returns the usage as text.
 double OwnerFill(const pb::OwnerUsage& owner);
 bool IsOwnerNear(const pb::OwnerUsage& owner);
 std::string OwnerText(const pb::OwnerUsage& owner);

@@ -50,7 +50,8 @@ class TlsHandshake {
 
   // binding, Finish and peer require that the handshake is done.
   const std::string& binding() const { return binding_; }  // a value that both ends share, unique to this connection
-  Result<std::unique_ptr<TlsStream>> Finish(uint64_t records_per_key = TlsStream::kRecordsPerKey);  // call after Output
+  // Returns the encrypted stream that follows the handshake. Fetch the last Output before calling it.
+  Result<std::unique_ptr<TlsStream>> Finish(uint64_t records_per_key = TlsStream::kRecordsPerKey);
   const KnownPeer& peer() const { return peer_; }  // on a server: the client that has connected
 
  private:

@@ -46,8 +46,8 @@ class FileChange {
   FileHandle& handle_;
   KernelFile& file_;
   Change change_;
-  // The range that this change writes past the page cache, while it is listed in the file's InFlight::bypasses so that
-  // write-backs of stale pages skip it.
+  // The range that this change writes without going through the page cache. It is set while the range is listed in the
+  // file's InFlight::bypasses, which makes write-backs of stale pages skip it.
   std::optional<Extent> bypass_;
 };
 

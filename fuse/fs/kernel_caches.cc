@@ -13,7 +13,7 @@ namespace shoal::fuse {
 namespace {
 
 constexpr Duration kAskAgain = 1ms;
-// For this long after a copy_file_range, assume that its thread opens files only to copy them too.
+// For this long after a copy_file_range, assume that the same thread opens further files only to copy them.
 constexpr Duration kCopiesOn = 1s;
 // How long DropInode keeps retrying an invalidation while the thread that looked the inode up has not yet run to create
 // it in the kernel. No runnable thread waits this long for a CPU.
@@ -58,8 +58,8 @@ bool KernelCaches::WaitsForKernel() const { return notifier_.busy() || fs_.queue
 
 void KernelCaches::DoubtName(uint64_t directory, const std::string& name) {
   DropAttributes(fs_.InodeOf(directory));
-  // We don't know which inode the name referred to, and its link count may have changed. So invalidate the attributes
-  // of all inodes, but only on the first call.
+  // A crashed worker may already have changed `name`, and with it the link count of some inode, but we don't know which
+  // inode. So invalidate the attributes of all inodes, but only on the first call.
   if (!std::exchange(doubted_links_, true)) {
     doubts_.push_back(notifier_.Run([this, nodes = fs_.nodes().AllTold()] {
       for (uint64_t node : nodes) notifier_.DropAttributes(node);

@@ -62,9 +62,9 @@ class KernelSizes {
   // Returns the wait list that is woken whenever an attempt to set a file's size or permissions in the kernel by a
   // lookup ends (InFlight::probing and InFlight::permitting).
   WaitList& probed() { return probed_; }
-  // When the mount lowers the kernel's size by a lookup, the looking thread then zeroes the cached page beyond the new
-  // size. Waits until that thread has done so, or is blocked on a page that a write has locked. Call it before giving
-  // up the file's lease.
+  // To lower the file size cached in the kernel, a thread of the mount looks the file up. That thread then zeroes the
+  // cached page beyond the new size. Waits until it has done so, or is blocked on a page that a write has locked. Call
+  // it before giving up the file's lease.
   Task<void> AwaitZeroing(const KernelFile& file);
 
   // Returns whether `name` is one of the made-up names that the mount's own threads look up in order to set a file's
@@ -89,7 +89,7 @@ class KernelSizes {
   const std::string probe_prefix_;
   uint64_t probes_begun_ = 0;
   std::unordered_map<std::string, std::shared_ptr<Probe>> probes_;  // running lookups, by their made-up name
-  Notifications stuck_probes_;  // threads that were given up on before their LOOKUP was answered
+  Notifications stuck_probes_;  // lookup threads that timed out before the mount answered their LOOKUP
 };
 
 }  // namespace shoal::fuse

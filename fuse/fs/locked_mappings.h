@@ -35,8 +35,8 @@ class LockedMappings {
   // lock. `exclusive` says whether the thread holds an exclusive lock on the file.
   //
   // Fails with kIo if writes to the mapping were lost; the caller must still release the lock. A database would ignore
-  // that error and report its commit as successful. So if the file is one that the process protects with its locks on
-  // another file, as a database does (companions.h), the writing thread also gets SIGBUS.
+  // that error and report its commit as successful. So the writing thread also gets SIGBUS if the file is a "companion"
+  // (companions.h), such as a log that the database protects by locking another file.
   Task<Status> BeforeRelease(FileHandle& handle, uint32_t thread, bool exclusive);
   // Waits until the chunkservers have the file's mapped writes, if other clients may need them. Call it before
   // releasing the locks of a closed descriptor or an exiting process. The kernel has then already written the pages

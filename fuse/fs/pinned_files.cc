@@ -19,7 +19,7 @@ using Scope = PinSuspects::Scope;
 // The timeout for awaiting a search of /proc. The search may be blocked on a kernel lock that the waiting request
 // holds.
 constexpr Duration kLongestWait = 1s;
-// The time allowed between the lookup of a file and the creation of its bind mount or O_PATH descriptor.
+// A process is assumed to create its bind mount or O_PATH descriptor within this time after it looks the file up.
 constexpr Duration kPinFollows = 10ms;
 // When more opens than this are pending, AwaitKept returns without waiting for its file to be opened. Otherwise its
 // callers could tie up all the tasks that invalidate cached pages after leases are lost.

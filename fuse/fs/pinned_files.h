@@ -73,13 +73,14 @@ class PinnedFiles {
   void BeginPlanned();
 
   MountFs& fs_;
-  Descriptor table_;           // /proc/self/mountinfo
+  Descriptor table_;           // /proc/self/mountinfo, polled to learn of changes of the mount table
   bool table_changed_ = true;  // the mount table has changed since the last search began
   PinSuspects suspects_;
-  // Until this time, a process may reach a file without a lease through a name that the kernel has cached, and create a
-  // bind mount or O_PATH descriptor for it unnoticed. Cleared by a search of all processes that begins later.
+  // Until this time, the kernel may have a cached name for a file on which the mount has no lease. Through that name, a
+  // process could create a bind mount or O_PATH descriptor unnoticed. Cleared by a search of all processes that begins
+  // after this time.
   std::optional<SteadyTime> unleased_until_;
-  uint64_t wanted_ = 0, ended_ = 0;  // searches requested and finished; one runs while they differ
+  uint64_t wanted_ = 0, ended_ = 0;  // number of searches requested and finished; a search runs while they differ
   SteadyTime begun_at_{};
   bool stopped_ = false;
   // The inodes that are kept alive, each with its target if it is a symlink.

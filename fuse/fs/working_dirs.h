@@ -52,8 +52,8 @@ class WorkingDirs {
   Task<void> Run();
   Task<void> Pause(Duration length);
   Task<void> Follow(Use use);
-  // `line` lists a directory and then its ancestors, as the kernel has cached them. Returns the lowest index from which
-  // that chain is still correct up to its end; 0 means that nothing has moved.
+  // `line` lists a directory and then its ancestors, as the kernel has cached them. Checks from the last ancestor
+  // downward, and returns the index of the deepest directory that is still at its cached path; 0 if nothing has moved.
   Task<size_t> FirstInPlace(std::vector<uint64_t> line);
   Task<Result<std::string>> NameIn(InodeId parent, InodeId directory);
 

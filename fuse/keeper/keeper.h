@@ -32,7 +32,7 @@ Result<Inheritance> FindInheritance(const MountOptions& options);
 class Keeper {
  public:
   // `on_usable` is called once, when the file system can be used, with what the caller still has to attach to the mount
-  // point. `command`: see MountProcess::Mount.
+  // point. `command` is a socket to the waiting mount command, or -1; its end of file means that nobody waits any more.
   Keeper(const MountOptions& options, std::function<void(Attachment)> on_usable, int command)
       : options_(options), on_usable_(std::move(on_usable)), command_(command) {}
 

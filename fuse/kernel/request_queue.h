@@ -20,8 +20,8 @@ namespace shoal::fuse {
 // Owner: MountFs; on the mount's loop. No errors.
 class RequestQueue {
  public:
-  // The max_background that the mount asks the kernel for; an unprivileged mount gets less. It is high so that requests
-  // that wait for one file's lease can't block those for other files, which another mount may be waiting for.
+  // The max_background that the mount asks the kernel for; an unprivileged mount gets less. With a low limit, requests
+  // waiting for one file's lease could block the requests for other files, which another mount may be waiting for.
   static constexpr uint32_t kMaxBackground = 65'535;
 
   RequestQueue(EventLoop& loop, Notifier& notifier) : loop_(loop), notifier_(notifier), changed_(loop) {}

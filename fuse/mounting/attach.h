@@ -25,10 +25,10 @@ inline constexpr uint64_t kTopNode = (0xffffull << 48) - 1;
 // Which directory of a FUSE file system the mount command is to mount. The "top" directory is the only entry of the
 // FUSE root directory, and is mounted in place of that root.
 enum class Place : char {
-  kTop = 't',           // the top directory itself, if the process serves only this mount
-  kBelowTop = 'b',      // options.subdir below the top directory, in a new file system
-  kBelowUsedTop = 'u',  // options.subdir below the top directory, in a file system that has other mounts
-  kBelowRoot = 'r',     // options.subdir below the kernel's root, in a file system without a top directory
+  kTop = 't',           // the "top" subdirectory itself, if the process serves only this mount
+  kBelowTop = 'b',      // options.subdir within the "top" subdirectory, in a new file system
+  kBelowUsedTop = 'u',  // options.subdir within the "top" subdirectory, in a file system that has other mounts
+  kBelowRoot = 'r',     // options.subdir within the FUSE root, in a file system without a "top" subdirectory
 };
 
 // What the process that serves a mount sends to the waiting mount command, for it to attach at the mount point.
