@@ -29,10 +29,10 @@ Task<void> Recaller::Run(ChunkId chunk, InstanceId instance, bool is_part) {
   const Status recalled = co_await recall;
   if (recalled) {
     auto mark = [&](View& view) { return MarkExamined(view, chunk, instance); };
-    (void)co_await driver_.Execute(mark);  // if this fails, the recall is simply repeated later
+    (void)co_await driver_.Execute(mark);  // if this fails, the replica or part is just examined again later
   }
   running_.erase(instance);
-  // Recheck the bad replicas: with a good one put back, they may now be repairable or removable.
+  // A chunk has got a good replica back, so retry the known faulty replicas: some may now be repairable or removable.
   if (recalled && !is_part && running_.empty()) bad_.ServersChanged();
   background_.Changed();
 }

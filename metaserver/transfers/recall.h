@@ -12,9 +12,9 @@ class BadReplicas;
 class PartRepairer;
 class Recovery;
 
-// Puts a replica or erasure-coded part that was removed from its chunk, but not yet deleted, back into the chunk. There
-// is no queue: the DropSender, which scans pending deletions, calls Start on each scan while the chunk needs that copy.
-// Namespace thread; owner: ChunkService.
+// Undoes the removal of a replica or erasure-coded part from its chunk, if the chunk needs it again and it is not yet
+// deleted. Keeps no queue: the DropSender, which scans pending deletions, calls Start on each scan for as long as the
+// chunk needs that copy. Namespace thread; owner: ChunkService.
 class Recaller : ChunkContext {
  public:
   Recaller(const ChunkContext& context, Recovery& recovery, PartRepairer& parts, BadReplicas& bad)
@@ -35,8 +35,8 @@ class Recaller : ChunkContext {
   std::set<InstanceId> running_;
 };
 
-// Records that a replica or part that awaits deletion has been considered for putting back into its chunk, so that it
-// is not tried again until its server reports it anew. Runs inside a metadata operation.
+// Records that `instance`, a replica or part that awaits deletion, has been examined for reuse by its chunk. It is then
+// not examined again until its server next reports it. Runs inside a metadata operation.
 Status MarkExamined(View& view, ChunkId chunk, InstanceId instance);
 
 }  // namespace shoal::meta

@@ -32,8 +32,9 @@ void RepairFeed::Leave(ServerId server) {
 
 void RepairFeed::Rerank(ServerId server) { background_.Spawn(ReadWeakened(server)); }
 
-// Requeues the chunks of `server` that also lack another copy. Repairs that are waiting for a transfer slot have
-// outdated priorities too, so their waits are cancelled and they are queued again.
+// Raises the repair priority of chunks that have a copy on `server`, which is down, and lack a second copy too. Repairs
+// that are waiting for a transfer slot may have outdated priorities as well, so cancels those waits, which queues the
+// repairs again.
 Task<void> RepairFeed::ReadWeakened(ServerId server) {
   co_await ReadChunksOf(server, true);
   scheduler_.EndWaits(TransferKind::kCopyReplica);
@@ -66,7 +67,7 @@ bool RepairFeed::HasRoom(bool weak_only) const {
 }
 
 // Queues the chunks of all stored repair records. The scan at startup (`first`) also loads the chunks' lists of lost
-// blocks. Health reports wait for those, so that scan does not wait for room in the queue.
+// blocks. Health reports are delayed until those lists are loaded, so that scan goes on even if the queue is full.
 Task<void> RepairFeed::ReadWork(bool first) {
   Pages pages(store_, KeyKind::kWork, kFeedPage);
   bool has_failed = false;
@@ -101,13 +102,13 @@ Task<void> RepairFeed::Inherit(const Pages::Records* work) {
   };
   const Result<TxnId> looked = co_await driver_.Execute(look);
   if (looked) co_return;
-  // The chunk records could not be read, so flag all these chunks as having unknown damage. Their repair has to find
-  // it.
+  // The chunk records could not be read, so assume for every chunk of this page that the restart lost track of which
+  // part is bad (IsInherited). The repair then searches for the bad part.
   for (const ScannedRecord& one : *work) inherited_.emplace(one.key.number(0));
 }
 
-// Queues repairs for the chunks of a server that is no longer expected back. The queue can prioritize only the chunks
-// that fit into it, so a first scan adds the most urgent ones: those that also lack a copy elsewhere.
+// Queues repairs for the chunks of a server that is no longer expected back. The queue may not hold them all, so a
+// first scan adds only the most urgent chunks, which lack a copy on another server too. A second scan adds the rest.
 Task<void> RepairFeed::ReadServer(ServerId server) {
   auto is_down_too = [&](const auto& other) { return other.first != server && !servers_.IsLive(other.first.value); };
   Absentee& absentee = absentees_.at(server);
@@ -121,8 +122,8 @@ Task<void> RepairFeed::ReadServer(ServerId server) {
   if (!servers_.IsGone(server.value) || !named) absentees_.erase(server);
 }
 
-// Queues the chunks of `server` page by page, stopping if it returns. With `weak_only`, queues only those that also
-// lack another copy. Returns true if the scan found any chunk on the server.
+// Queues repairs for the chunks of `server`, page by page, and stops if the server comes back. With `weak_only`, queues
+// only chunks that lack a second copy besides this server's. Returns true if the server has any chunk.
 Task<bool> RepairFeed::ReadChunksOf(ServerId server, bool weak_only) {
   Pages pages(store_, Key(KeyKind::kByServer, server.value), kFeedPage);
   bool any = false, has_failed = false;
@@ -143,8 +144,8 @@ Task<bool> RepairFeed::ReadChunksOf(ServerId server, bool weak_only) {
     auto queue = [&](View& view) { return Queue(view, *found, weak_only); };
     const Result<TxnId> queued = co_await driver_.Execute(queue);
     if (queued) continue;
-    // The page could not be read as a whole, so queue its chunks without a priority. They are then read one by one,
-    // with retries, so that one unreadable record does not block the others.
+    // Reading this page's chunk records together has failed, so queue the chunks without a priority. Their records are
+    // then read one by one, with retries, so that one unreadable record does not block the other repairs.
     if (!std::exchange(has_failed, true))
       LogError("reading the chunks of server {}: {}; retrying", server.value, ToString(queued.error()));
     for (const ScannedRecord& one : *found) scheduler_.repairs().Add(ChunkId(one.key.number(1)));
@@ -159,7 +160,8 @@ Status RepairFeed::Queue(View& view, const Pages::Records& by_server, bool weak_
     // Prefetch the WorkRecord. Each repair reads it at its end, and would otherwise need a separate database read.
     if (!weak_only) view.Want<pb::WorkRecord>(WorkKey(chunk));
   }
-  // Read everything before queueing anything: a cache miss reruns this function.
+  // Read all records before queueing any chunk, because a cache miss aborts this function and runs it again from the
+  // start.
   std::vector<const pb::ChunkRecord*> records;
   for (const ScannedRecord& one : by_server) {
     const ChunkId chunk(one.key.number(1));
@@ -175,7 +177,8 @@ Status RepairFeed::Queue(View& view, const Pages::Records& by_server, bool weak_
     if (records[i]->lost_blocks().empty()) {
       scheduler_.repairs().AddSorted(chunk, redundancy.tolerance(), HeldBytes(*records[i]));
     } else {
-      // Queue the chunk without a priority, because the later step that computes one also registers its lost blocks.
+      // This chunk has lost blocks, which must be registered. That happens when the queue computes a missing priority,
+      // so add the chunk without one.
       scheduler_.repairs().Add(chunk);
     }
   }

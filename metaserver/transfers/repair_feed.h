@@ -23,13 +23,13 @@ class RepairFeed : ChunkContext {
   void Start();
   // Starts queueing repairs for the chunks of a server that is no longer expected back. Stops if the server returns.
   void Leave(ServerId server);
-  // Call when `server` is down but still expected back. Raises the repair priority of those of its chunks that already
-  // lack another copy.
+  // Call when `server` is down but still expected back. Raises the repair priority of its chunks that also lack a copy
+  // on another server.
   void Rerank(ServerId server);
   void Tick();
 
-  // Returns true, until Settle is called, for an erasure-coded chunk whose repair was recorded before the metaserver
-  // started. Which part is bad may have been forgotten in the restart.
+  // Returns true for an erasure-coded chunk whose repair was recorded before the metaserver started. The restart may
+  // have lost track of which part is bad, so the repair must first search for that part, and then call Settle.
   bool IsInherited(ChunkId chunk) const { return inherited_.contains(chunk); }
   void Settle(ChunkId chunk) { inherited_.erase(chunk); }
 
@@ -48,7 +48,8 @@ class RepairFeed : ChunkContext {
   Status Queue(View& view, const Pages::Records& by_server, bool weak_only);
 
   BadReplicas& bad_;
-  std::map<ServerId, Absentee> absentees_;  // servers no longer expected back, to which chunk records may still refer
+  // Servers that are no longer expected back, but that may still be listed in chunk records.
+  std::map<ServerId, Absentee> absentees_;
   std::set<ChunkId> inherited_;
   bool refilling_ = false;
   SteadyTime refilled_;

@@ -14,7 +14,7 @@ namespace shoal::meta {
 
 class Primacy;
 
-// Keeps something in memory in step with the records of one kind, whichever operation changes them.
+// An observer of all changes to metadata records of one kind, used to keep in-memory state up to date.
 class RecordWatcher {
  public:
   // Called just before `change` is submitted. Must neither run an operation nor read the store.
@@ -24,8 +24,9 @@ class RecordWatcher {
   ~RecordWatcher() = default;
 };
 
-// Builds and submits every write batch. It sees each change of a cached record with the old and the new value, and
-// updates derived state such as totals and RecordWatchers, so operations need not. Owner: Core; namespace thread.
+// Builds and submits every write batch of metadata. It also updates in-memory state that is derived from the changed
+// records, such as the totals, and notifies the RecordWatchers, so operations need not do either. Owner: Core;
+// namespace thread.
 class Applier {
  public:
   // `primacy` is null if the cluster has no standby metaservers.
@@ -34,11 +35,12 @@ class Applier {
   void Watch(KeyKind kind, RecordWatcher* watcher) { watchers_.emplace_back(kind, watcher); }
 
   // Submits the changes of an operation that has succeeded, and runs its OnApplied callbacks. Requires that
-  // View::ReadReplaced has loaded the changed records' old values. Returns the transaction on which the reply depends:
-  // the new one, or the newest that the operation read if it changed nothing.
+  // View::ReadReplaced has loaded the changed records' old values. Returns the transaction that the reply must wait
+  // for: the new transaction or, if the operation changed nothing, the newest transaction whose changes it read.
   TxnId Apply(View& view);
-  // Adds the CommitRecord (transaction number and totals) to `batch` and submits it. Call directly only for records
-  // that the store does not cache. With `patient`, the write may be delayed up to 3 ms to join later ones.
+  // Adds the CommitRecord (transaction number and totals) to `batch` and submits it. This does not update the store's
+  // cache, so use Apply for kinds of record that are cached. With `patient`, the write may be delayed up to 3 ms, to be
+  // combined with later writes.
   TxnId Submit(leveldb::WriteBatch* batch, bool patient = false);
 
  private:
@@ -49,7 +51,7 @@ class Applier {
   FileSystem& file_system_;
   const Primacy* const primacy_;
   std::vector<std::pair<KeyKind, RecordWatcher*>> watchers_;
-  std::unique_ptr<leveldb::WriteBatch> batch_;  // reused
+  std::unique_ptr<leveldb::WriteBatch> batch_;  // reused for each transaction, to save allocations
 };
 
 }  // namespace shoal::meta

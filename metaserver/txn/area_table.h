@@ -22,8 +22,8 @@ struct Area {
   std::string schedule_failure;  // why the last scheduled snapshot failed; not stored on disk
 };
 
-// Returns whether `rules`, which cover either users or groups, may limit anybody: they have a default limit or
-// exceptions.
+// Returns whether the per-user or per-group quota `rules` may limit anybody: there is a default limit, or some user or
+// group has limits of its own (`exceptions`).
 inline bool HasLimits(const pb::OwnerQuotas::Rules& rules) {
   return rules.exceptions() > 0 || rules.defaults().has_max_bytes() || rules.defaults().has_max_files();
 }
@@ -70,8 +70,8 @@ class AreaTable {
   bool uses_trash() const { return uses_trash_; }
   bool shares_chunks() const { return uses_clones_ || uses_snapshots_; }
   // Returns whether a client may run operations asynchronously, that is, report success before the metaserver has
-  // answered. An old client without `knows_areas` would bypass quotas and snapshots that way. One without
-  // `knows_owners` would let a user give files to a group that is at its limit.
+  // answered. The arguments say what the client's version supports. Without `knows_areas` it would bypass quotas and
+  // snapshots that way. Without `knows_owners` it would let a user give files to a group that is at its quota limit.
   bool AllowsEarlyAnswers(bool knows_areas, bool knows_owners) const {
     return (knows_areas || (!uses_snapshots_ && quotas_.empty())) && (knows_owners || with_group_limits_ == 0);
   }

@@ -11,8 +11,9 @@
 
 namespace shoal::meta {
 
-// A task group and a timer, shared by components that stop together. Calls `tick` ten times a second from Start until
-// destruction. Ticks continue after Stop, because requests may still be waiting for them. Namespace thread.
+// A group of background tasks and a periodic timer, shared by components that stop together. Calls `tick` ten times a
+// second from Start until destruction. Ticks continue after Stop, because a waiting request may need a tick to wake up.
+// Namespace thread.
 class Background {
  public:
   Background(EventLoop& loop, const Driver& driver, std::function<void()> tick)
@@ -41,7 +42,8 @@ class Background {
     });
   }
 
-  // Resumes after the next Changed, or the next tick at the latest. The caller checks its own condition again.
+  // Suspends the caller until Changed is called, or at most until the next timer tick. The caller must then recheck the
+  // condition that it waits for.
   auto WaitForChange() { return changed_.Wait(); }
   void Changed() { changed_.WakeAll(); }
 

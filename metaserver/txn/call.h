@@ -17,7 +17,8 @@ namespace shoal::meta {
 // The directory and the inode that a request concerns. Either is 0 if it is not known.
 struct Subject {
   InodeId directory;
-  InodeId inode;  // an entry of `directory`, or the request's inode if it names no directory
+  // The inode of the entry that the request names in `directory`; without a directory, the request's own inode.
+  InodeId inode;
 };
 
 // An observer that is told of each finished request, for statistics.

@@ -9,11 +9,13 @@
 
 namespace shoal::meta {
 
-// Computes expiry cutoffs that allow for forward jumps of the wall clock. A busy metaserver saves the time in the
-// LifeRecord every ten minutes. A jump is detected when the wall clock is more than kLeastJump ahead of the saved time
-// plus the time that this process has seen elapse. That happens if somebody has set the clock, a standby with a wrong
-// clock has taken over, or the cluster was idle or down before this metaserver started. The length of a jump does not
-// count towards the age of anything older than the jump.
+// Decides what is old enough to be deleted, so that a forward jump of the wall clock does not make data expire early.
+// The length of a jump does not count towards the age of anything older than the jump.
+//
+// To detect jumps, a busy metaserver saves the time in the LifeRecord every ten minutes. There was a jump if the wall
+// clock is more than kLeastJump ahead of the saved time plus the time that this process has seen elapse. That happens
+// if somebody has set the clock, a standby with a wrong clock has taken over, or the cluster was idle or down before
+// this metaserver started.
 class ExpiryClock {
  public:
   static constexpr std::chrono::nanoseconds kLeastJump = std::chrono::minutes(15);
@@ -31,9 +33,9 @@ class ExpiryClock {
   int64_t Ago(std::chrono::nanoseconds age, Moment now) const;
   int64_t Ago(std::chrono::nanoseconds age) const { return Ago(age, Moment()); }
 
-  // Returns whether the current time should be saved with Note: the clock has jumped ahead, or `busy` is set and the
-  // saved time is ten minutes off. Pass `busy` only if the metadata has just changed, so that an idle cluster makes no
-  // periodic writes.
+  // Returns whether it is time to call Note, which saves the current time. That is so if the wall clock has jumped
+  // ahead, or if `busy` is set and the saved time differs from `now` by ten minutes. Set `busy` only if the metadata
+  // has just changed, so that an idle cluster makes no periodic writes.
   bool IsNoteDue(Moment now, bool busy) const;
   // Writes the current time and any new clock jump into `life`. The caller then builds the next ExpiryClock from that
   // record.

@@ -7,8 +7,9 @@ void ClearInAttr(pb::Attr* attr) {
   attr->clear_lease();
   attr->clear_quota();
   attr->clear_foreign_change();
-  attr->clear_xattrs();  // older metaservers send none
-  // Ignore the access time when comparing a replay: a client that has died may have set it, and nobody replays that.
+  attr->clear_xattrs();  // not compared, as the original response may be from an older metaserver, which sent none
+  // Ignore the access time when comparing a replayed response with the original. The time may have been set by a client
+  // that has died since, whose requests are not replayed.
   attr->clear_atime_ns();
   attr->clear_copies();
   attr->clear_allocated_bytes();
@@ -17,7 +18,8 @@ void ClearInAttr(pb::Attr* attr) {
 void ClearInExtents(google::protobuf::RepeatedPtrField<pb::Extent>* extents) {
   for (pb::Extent& extent : *extents) {
     extent.clear_blocks();
-    extent.clear_parts();  // don't compare erasure-coded parts: repairs and moves replace them without a new version
+    // Don't compare a chunk's erasure-coded parts: repairs and moves replace them without changing the chunk's version.
+    extent.clear_parts();
     extent.clear_pass();
     extent.clear_write_pass();
     for (pb::Replica& replica : *extent.mutable_replicas()) {

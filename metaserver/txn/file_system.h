@@ -24,11 +24,11 @@ struct Totals {
   int64_t chunks = 0;
 };
 
-// In-memory copy of the LifeRecord, which mainly describes the last restore of the metadata from a backup. Each restore
-// raises the incarnation number. Ids issued under an incarnation below `restored_incarnation` date from before that
-// restore.
+// In-memory copy of the LifeRecord, which mainly describes the last restore of the metadata from a backup. Ids of
+// chunks, sessions and so on contain an "incarnation" number, which each restore raises. An id with a number below
+// `restored_incarnation` was issued before the last restore.
 struct Life {
-  uint32_t restored_incarnation = 0;  // 0: never restored
+  uint32_t restored_incarnation = 0;  // the incarnation number that the last restore set; 0 if there was no restore
   int64_t restored_ns = 0;
   uint64_t id = 0;
   bool reconciled = true;
@@ -40,8 +40,8 @@ struct Life {
 // backup.
 inline bool IsOfBefore(const Life& life, uint64_t id) { return IncarnationOfId(id) < life.restored_incarnation; }
 
-// A warning for `shoal health` about the last foreign server seen, such as one of another cluster that has connected
-// with this cluster's key. `text` is shown until the time `until`.
+// A warning about the last server seen that does not belong here, such as another cluster's server that connected with
+// this cluster's key. `shoal health` shows `text` until the time `until`.
 struct Stranger {
   std::string text;
   SteadyTime until{};
@@ -52,13 +52,13 @@ struct FileSystem {
   Totals totals;
   Life life;
   Stranger stranger;
-  // Transactions above this one may have been lost in a crash. Reset once the clients have finished replaying lost
-  // requests (sessions/hand_in.h).
+  // Transactions with a higher number than this may have been lost in a crash, so clients replay their requests
+  // (sessions/hand_in.h). Reset once that replay has finished.
   std::optional<TxnId> hand_in_above;
   int64_t created_ns = 0;
   uint64_t hash_seed = 0;
-  uint32_t hash_bits = 55;      // tests make it small to force collisions
-  uint32_t default_copies = 0;  // the root directory's number of copies
+  uint32_t hash_bits = 55;      // width of the hash of a directory entry's name; tests lower it to force collisions
+  uint32_t default_copies = 0;  // number of replicas per chunk that is set on the root directory
   SteadyTime started{};         // when this metaserver began to serve the file system
   MemberDrops member_drops{};
   AreaTable areas{};

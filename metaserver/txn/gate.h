@@ -17,7 +17,7 @@ enum class Origin {
   kLocal,        // a request made in this process (Driver::Run)
   kLocalTask,    // a request made in this process that starts a multi-step task
   kReplay,       // a request that a client replays after the metaserver lost it in a power cut (Driver::Again)
-  kOnBehalf,     // a step of a task, run with a caller's permissions (Driver::SubmitFor)
+  kOnBehalf,     // one step of a multi-step request, run with its caller's permissions (Driver::SubmitFor)
   kInternal,     // the metaserver's own work (Driver::Execute)
 };
 
@@ -26,25 +26,29 @@ enum class Stage {
   kArrived,  // on arrival, before the request is queued or parsed
   kParsed,
   kWaited,   // after the operation had to wait, before it is retried
-  kAttempt,  // inside the operation's View, before its handler runs
-  kCommit,   // inside the operation's View, after its handler has succeeded and changed something
+  kAttempt,  // in each attempt to run the operation, just before its handler
+  kCommit,   // in the same attempt, after the handler has succeeded and changed something
 };
 
 enum class Check : uint8_t {
   kNone,
   kRunning,  // the metaserver is not stopping
-  kSession,  // the caller's session is alive (the request renews it), and the request does not modify a snapshot
-  kKey,      // a client key, if used, is valid and owns the session; the request then runs as the key's user
-  // For a request replayed after a power cut: the kKey check, using the key that owns the session. That key must also
-  // allow the method, and the replay data must carry the metaserver's signature.
+  // Checks that the caller's session is alive, and renews it. Also refuses a request that would modify a snapshot.
+  kSession,
+  // If the caller uses a restricted client key, checks that the key is valid and that the session belongs to it. The
+  // request then runs as the key's user.
+  kKey,
+  // Checks a request that a client replays after a power cut. If the session belongs to a restricted client key, that
+  // key must pass the kKey check and allow the method, and the data sent for the replay must carry the metaserver's
+  // signature.
   kRecipe,
-  // Makes the operation read the caller's snapshot, if any. With a client key, checks that the request's inodes are
-  // below the key's root directory and accessible to its user.
+  // If the request names a snapshot, directs the operation's reads to it. If the caller uses a restricted client key,
+  // also checks that the request's inodes are below the key's root directory and accessible to its user.
   kReach,
   kLeases,  // other clients have given up their cache leases on the inodes that change
   kStore,   // the metadata store accepts changes, and its disk is not full
-  // The cluster is writable, or the method is allowed in read-only mode, or the client has already reported success to
-  // the application (View::answered).
+  // Refuses changes while the cluster is read-only. Exempt are methods that are allowed in that mode, and operations
+  // whose success the client has already reported to the application (View::answered).
   kMode,
 };
 
@@ -82,8 +86,8 @@ static_assert(kAdmissionRules.size() == static_cast<size_t>(Origin::kInternal) +
 
 constexpr const AdmissionRules& RulesFor(Origin origin) { return kAdmissionRules[static_cast<size_t>(origin)]; }
 
-// Returns true if `check` is the only check for `origin` in each of `stages`. The driver asserts this where it skips a
-// stage, so that no other check is missed.
+// Returns true if `check` is the only check for `origin` in each of `stages`. Where the driver skips a stage, it
+// asserts this, so that a check added to that stage later is not silently skipped.
 constexpr bool ChecksOnly(Check check, Origin origin, std::initializer_list<Stage> stages) {
   return std::ranges::all_of(stages, [=](Stage stage) {
     return RulesFor(origin).checks[static_cast<size_t>(stage)] == std::array<Check, 3>{check};

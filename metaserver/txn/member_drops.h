@@ -1,5 +1,4 @@
-// MemberDrops: the chunkservers that may have pending orders to delete replicas that were excluded from chunks that
-// still exist.
+// MemberDrops: the chunkservers that may still have to delete outdated replicas of existing chunks.
 #pragma once
 
 #include <map>
@@ -10,10 +9,12 @@
 
 namespace shoal::meta {
 
-// The chunkservers that may have pending orders to delete outdated replicas of chunks that still exist. Only these
-// servers must process their orders before they serve again after reconnecting. Such orders are stored among possibly
-// millions for deleted files, so the CommitRecord lists the servers (if at most 32) to save a search after a restart.
-// The Applier adds servers, and the DropSender removes them. Part of the FileSystem.
+// The chunkservers that may still have to delete outdated replicas of existing chunks. After reconnecting, such a
+// server must carry out those deletions before it serves again; other servers need not wait.
+//
+// The deletion orders are stored among possibly millions for deleted files. To avoid searching them after a restart,
+// each CommitRecord lists these servers, if there are at most 32. The Applier adds servers, and the DropSender removes
+// them. Part of the FileSystem.
 struct MemberDrops {
   static MemberDrops Of(const pb::CommitRecord& last) {
     MemberDrops drops{.known = last.has_dropping_members()};
@@ -34,8 +35,9 @@ struct MemberDrops {
   bool MayHave(ServerId server) const { return !known || servers.contains(server); }
   uint64_t OrderedFor(ServerId server) const { return servers.contains(server) ? servers.at(server) : 0; }
 
-  bool known = false;                      // if false, `servers` is incomplete, and any server may have such orders
-  std::map<ServerId, uint64_t> servers{};  // for each server, the deletion orders written since it was added here
+  bool known = false;  // if false, `servers` is incomplete, so any server may have outdated replicas to delete
+  // For each server, the number of deletion orders written for it since it was added to this map.
+  std::map<ServerId, uint64_t> servers{};
 };
 
 }  // namespace shoal::meta

@@ -12,9 +12,9 @@ namespace shoal::meta {
 // Special value of ChunkRecord.changed_ns, set by `shoal policy apply`: the chunk counts as cold until its next write.
 inline constexpr int64_t kDeclaredCold = 1;
 
-// Returns whether the policy is empty: no erasure code and no storage classes. On a directory, an empty policy
-// overrides the root's. On an erasure-coded chunk, it causes conversion back to replicas. Files never refer to an empty
-// policy; they store policy number 0 instead.
+// Returns whether the policy is empty: no erasure code and no storage classes. Setting an empty policy on a directory
+// exempts it from the root directory's policy. An erasure-coded chunk with an empty policy is converted back to
+// replicas. Files never refer to an empty policy; they store policy number 0 instead.
 inline bool IsNone(const pb::PolicyRecord& policy) {
   return !policy.k() && policy.hot().empty() && policy.cold().empty();
 }
@@ -27,8 +27,8 @@ inline bool HasTwoClasses(const pb::PolicyRecord& policy) {
 inline int64_t LastWriteOf(const pb::ChunkRecord& chunk) {
   return chunk.changed_ns() ? chunk.changed_ns() : chunk.created_ns();
 }
-// The minimum age of a chunk that is evicted from the hot storage class. A chunk's recorded write time (LastWriteOf)
-// can lag by this much, so a younger chunk may still be being written.
+// Chunks younger than this are not evicted from the hot storage class. A chunk's recorded write time (LastWriteOf) can
+// lag by this much, so a younger chunk may still be being written.
 inline constexpr Duration kYoungestEvicted = std::chrono::minutes(1);
 
 bool IsSamePolicy(const pb::PolicyRecord& a, const pb::PolicyRecord& b);
@@ -65,13 +65,14 @@ class PolicyTable {
   // as cold. An erasure-coded chunk is always cold. Any other chunk is never cold if it has no policy or IsKeptSmall is
   // true.
   bool IsCold(const pb::ChunkRecord& chunk, int64_t now_ns) const;
-  // Returns whether the chunk belongs in the cold storage class before it is old enough, to make room in the hot class.
-  // That does not make it erasure-coded any sooner. If the policy keeps small files hot (`keep_small`), a larger chunk
-  // that already has a replica in the cold class also counts as evicted, since moving it to the hot class would only
-  // get it evicted.
+  // Returns whether the chunk is evicted: it belongs in the cold storage class earlier than its policy says, to make
+  // room in the hot class. Eviction does not make it erasure-coded any sooner.
+  //
+  // Under a `keep_small` policy, a chunk above that size also counts as evicted if it already has a replica in the cold
+  // class. Moving it to the hot class would only get it evicted again.
   bool IsEvicted(const pb::ChunkRecord& chunk, int64_t now_ns) const;
-  // Returns the class's eviction cutoff: chunks last written at or before this time belong in the cold class
-  // (BalanceRecord.evictions). Returns 0 if the class has never been too full.
+  // Returns the eviction cutoff of a hot storage class: to free space in that class, chunks last written at or before
+  // this time are moved to the cold class (BalanceRecord.evictions). Returns 0 if the class has never been too full.
   int64_t EvictedUntil(const std::string& storage_class) const;
   // Returns the server's storage class, or an empty string if it has none or the server is unknown.
   std::string_view ClassOfServer(ServerId server) const;

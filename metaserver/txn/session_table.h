@@ -19,15 +19,15 @@ namespace shoal::meta {
 // so that a retried request executes only once.
 struct SlotState {
   uint64_t sequence = 0;  // sequence number of the last request begun in this slot
-  bool known = false;     // false until the slot's stored SlotRecord has been read since the metaserver started
+  bool known = false;     // whether the slot's saved state (SlotRecord) has been loaded since the metaserver started
   bool running = false;
-  bool answered = false;  // `response` is the answer to `sequence`
+  bool answered = false;  // true if `response` holds the reply to request number `sequence`
   std::string response;
-  // The inode that the request opened. Set only if the response was loaded from the store, so that the open can be
-  // counted after a restart.
+  // The inode that the request opened. Set only if the response was saved before a metaserver restart and loaded since:
+  // open counts are lost in a restart, so this open must be counted again.
   InodeId opened;
   TxnId txn;
-  std::unique_ptr<WaitList> joined;  // retries that wait for the first execution
+  std::unique_ptr<WaitList> joined;  // retries of the running request, which wait here for its response
 };
 
 // Inode numbers that the metaserver has reserved for one client, which assigns them to the inodes that it creates.
@@ -59,19 +59,22 @@ class ReservedInodes {
 struct Session {
   SessionId id;
   std::string client_uuid;
-  uint64_t author = 0;  // hash of the first kAuthorBytes of client_uuid; the same in the client's next session
+  // Identifies the client across its sessions: a hash of the part of `client_uuid` that never changes.
+  uint64_t author = 0;
   std::string name;
-  std::vector<std::string> former_names;  // earlier values of `name`, by which chunkservers may still know the client
+  // Earlier values of `name`, which chunkservers may still report to `shoal top`.
+  std::vector<std::string> former_names;
   std::string host;
   std::weak_ptr<Connection> connection;
   uint64_t connections = 0;  // how many connections the session has had to this metaserver
-  uint32_t generation = 0;   // generation of the client process that now owns the session (OpenSessionRequest)
+  uint32_t generation = 0;   // rises when a new client process takes over the session (OpenSessionRequest)
   int64_t opened_ns = 0;
   SteadyTime last_seen;
-  // The metaserver does not forcibly end the session before this time, because until then the client may grant file
-  // locks on its own.
+  // The metaserver does not forcibly end the session before this time. Until then, file locks may be delegated to the
+  // client, which grants them to its applications without asking.
   SteadyTime ends_after{};
-  // Locks that the client failed to reclaim; kept until the client has been informed.
+  // File locks that the client held but could not reclaim on reconnecting. Kept until the client has been told of the
+  // loss.
   std::vector<pb::LockOwnerState> lost_locks;
   bool remote = false;  // the client is not on the metaserver's machine
   bool ending = false;
@@ -86,17 +89,20 @@ struct Session {
   bool knows_owners = false;
   bool must_not_buffer = false;  // the client must not buffer writes (Mode::StopBuffering)
   bool answers_early = false;    // the client may complete operations before the metaserver has answered them
-  bool unbuffered = false;       // the client knows that space is short, and has flushed its buffered writes
+  bool unbuffered = false;       // the client has learned that disk space is short, and has flushed its buffered writes
   bool paused = false;           // a snapshot is being taken, so the client gets no exclusive lease
-  uint64_t grants = 0;           // number of write grants given to the client since the metaserver started
-  // The client has reconnected with open files, so it may hold leases and permissions to write chunks that this
-  // metaserver does not know of.
+  uint64_t grants = 0;           // how often this metaserver has permitted the client to write a chunk
+  // The client reconnected with files still open, so it may hold leases and chunk write permissions from before a
+  // restart, of which this metaserver has no record.
   bool claimed_opens = false;
   // The client was permitted to write a chunk of a file that it does not have open. An older client keeps that
-  // permission until its writes are paused for a snapshot, so its open files don't show all that it may write.
+  // permission until its writes are paused, so a snapshot must pause this client whichever files it has open.
   bool stray_grant = false;
-  bool leases_void = false;  // the client's leases from before a restart are void, and it may not know that yet
-  bool brief_trust = false;  // the client trusts its caches only for kBriefTrust, not for most of the session timeout
+  // The leases that the client got before a metaserver restart are no longer valid, but it may not have been told yet.
+  bool leases_void = false;
+  // Without a reply from the metaserver, the client stops using its caches after kBriefTrust (a few seconds), instead
+  // of after most of the session timeout.
+  bool brief_trust = false;
   std::unordered_map<InodeId, uint32_t> opens;
   std::vector<SlotState> slots;
   // Sequence number of the client's last asynchronous request that was executed since the metaserver started. Used to
@@ -104,16 +110,18 @@ struct Session {
   uint64_t early_done = 0;
   ReservedInodes inodes;
   uint64_t hand_in_failed = 0;  // number of requests whose replay after a metaserver crash has failed (HandIn)
-  // The latest transaction at the time when the session's first replay failed. Also stored in the SessionRecord.
+  // The number of the metaserver's latest transaction at the moment when a replay of this session's requests first
+  // failed. Also stored in the SessionRecord.
   uint64_t hand_in_failed_txn = 0;
   std::string hand_in_error;  // error message of the last failed replay
   // The remaining fields concern the key with which the client authenticated (common/rpc/client_key.h).
   uint32_t client_key = 0;  // serial number of the client key; 0 for the cluster key
-  // What the client key allows; null until the client has resumed the session.
+  // What the client key allows. After a metaserver restart, null until the client has reconnected.
   std::shared_ptr<const pb::ClientRights> rights;
-  // The access that was permitted for each file that the client has opened since the metaserver started (permission.h).
+  // For each file that the client has opened since the metaserver started, the access (such as read or write) that its
+  // opens were granted. See permission.h.
   std::unordered_map<InodeId, uint32_t> permitted;
-  std::vector<uint64_t> keys;  // KeyIds of the key that the client holds, be it a client key or the cluster key
+  std::vector<uint64_t> keys;  // Ids (KeyId) of the secrets in the client's key file, as the client reported them.
 };
 
 // Returns the error for a request whose session does not exist or is ending.
@@ -137,12 +145,12 @@ class SessionTable {
 
   bool IsOpen(InodeId inode) const { return open_counts_.contains(inode); }
   bool IsOpenElsewhere(const Session& session, InodeId inode) const;
-  // Records whether the session may be executing the file as a program. The flag holds only while the session has the
-  // file open.
+  // Records whether a process on the session's client may be executing the file as a program. The flag is cleared when
+  // the session no longer has the file open.
   void SetRunning(SessionId session, InodeId inode, bool running);
   std::vector<SessionId> OtherRunners(SessionId session, InodeId inode) const;
-  // Counts one more open of the inode by the session. `access`, if nonzero, is the access that the open was permitted,
-  // and is added to Session::permitted.
+  // Counts one more open of the inode by the session. `access`, if nonzero, holds the permission bits granted to this
+  // open, and is added to Session::permitted.
   void AddOpen(SessionId session, InodeId inode, uint32_t access = 0);
   // Closes up to `count` of the session's opens of the inode. Returns true if that closed the inode's last open in any
   // session.

@@ -36,13 +36,13 @@ void PutLocalFirst(const ServerRegistry& registry, const Session* writer, std::v
 }
 
 // Returns whether a server in the hot storage class has enough free space for a new chunk that may become large. If a
-// chunk fills its server, the writer must wait while it is copied to the cold class. That frees the space again, so
-// without this check every new chunk would be placed there and stall in the same way.
+// chunk fills its server, the writer stalls while the chunk is moved to the cold class. The move frees the space again,
+// so without this check the next chunk would be placed on the same server and stall too.
 bool HasRoomToGrow(const ServerEntry& entry) {
   const PlacementCandidate space = entry.AsCandidate({});
-  // Require room for one chunk, but at most a sixth of the capacity: eviction to the cold class begins when a fifth is
-  // free, and must begin before this check fails. A large server has many writers, so require at least 2% of the
-  // capacity.
+  // Require room for one chunk. On a small server, cap that at a sixth of the capacity, so that eviction to the cold
+  // class (which begins when a fifth is free) begins before this check fails. On a large server, which has many
+  // writers, require at least 2% of the capacity.
   const uint64_t for_one_chunk = std::min(kChunkSize + kPlacementReserve, space.capacity / 6);
   return space.free > std::max(for_one_chunk, space.capacity / 50);
 }
@@ -103,7 +103,8 @@ int64_t DataOps::CreatedNs(const View& view) const {
   const int64_t now = WallClock();
   if (!view.again()) return now;
   const std::chrono::nanoseconds up = std::chrono::steady_clock::now() - started_;
-  return std::min(view.now_ns(), now - up.count());  // a replayed request first ran before this metaserver started
+  // The request is a replay, which first ran before this metaserver started, so return no later time than that start.
+  return std::min(view.now_ns(), now - up.count());
 }
 
 Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out) {
@@ -152,8 +153,8 @@ Status DataOps::Allocate(View& view, const pb::Caller& caller, InodeId id, uint6
   return {};
 }
 
-// Returns whether the preallocated chunk `spare` can become the first chunk of `file`. It must be unwritten, be granted
-// to the calling session, belong to an empty unlinked file, and match what Allocate would create for `file`.
+// Returns whether the preallocated chunk `spare` can become the first chunk of `file`. It must be unwritten, list the
+// calling session as a writer, belong to an empty unlinked file, and match what Allocate would create for `file`.
 Result<bool> DataOps::SuitsAsSpare(View& view, const pb::InodeRecord& file, ChunkId spare) const {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(spare));
   if (!record || record->written() || record->torn() || !HasWriter(*record, view.session())) return false;
@@ -175,9 +176,9 @@ Result<bool> DataOps::SuitsAsSpare(View& view, const pb::InodeRecord& file, Chun
 Result<bool> DataOps::TakeSpare(View& view, InodeId id, ChunkId spare, pb::Extent* out) {
   TRY_ASSIGN(const bool suits, SuitsAsSpare(view, *view.MutableInode(id), spare));
   if (!suits && !view.again()) return false;
-  // A replay after a metaserver crash must decide as the first execution did, and gets the same ids in the same order.
-  // If the first execution allocated a new chunk instead of taking the spare, the next recorded id is a server, so
-  // NewLease fails and this returns false.
+  // A replay after a metaserver crash must take the spare chunk only if the original execution did. A replay is given
+  // the ids that the original used, in order. If the original allocated a new chunk instead, the next id is a server's,
+  // not a lease's, so NewLease fails and this returns false.
   const Result<uint64_t> lease = view.NewLease();
   if (!lease) return view.again() ? Result<bool>(false) : Fail(lease.error());
   if (!suits) return Fail(ErrorCode::kStale, fmt::format("the spare chunk {:016x} is gone", spare.value));

@@ -59,8 +59,8 @@ Task<Result<TxnId>> Cloner::CloneRange(CallInfo info, const pb::CloneRangeReques
     co_return Fail(ErrorCode::kInvalidArgument, "a file can't be cloned into itself");
   Job job{request, response};
   auto begin = [&](View& view) -> Status {
-    // If the connection has closed, the client resends the request. Drop this copy, so that it can't run after the
-    // resent one.
+    // If the connection has closed, the client resends the request on a new one. Fail this original, so that it can't
+    // run after the resent request.
     if (info.connection && info.connection->closed()) return Fail(ErrorCode::kUnavailable, "the connection was lost");
     return Begin(view, &job);
   };
@@ -193,7 +193,8 @@ Status Cloner::SharePage(View& view, const Job& job, const NumberPage& page) {
   if (!raises.empty()) return view.Require([this, raises] { return RaiseAll(raises); });
 
   TRY_ASSIGN(const pb::InodeRecord* before, NeedInode(view, job.target));
-  // Add references before dropping the target's extents, which may hold a chunk's only one.
+  // Add the new references to the chunks first. Dropping the target's extents could otherwise remove a chunk's last
+  // reference.
   for (const auto& [at, chunk] : chunks) {
     if (chunk) AddReference(view, chunk);
   }
@@ -249,7 +250,8 @@ void Cloner::Share(View& view, const Job& job, uint64_t index, ChunkId chunk) {
     record->set_copies(copies);
     records_.PutWork(view, chunk);
   }
-  // A shared chunk has one storage policy, so switch to the target file's if that is the safer one.
+  // A shared chunk can have only one storage policy. If the chunk's has an erasure code, switch to the target file's
+  // policy if that tolerates more failures.
   const pb::PolicyRecord &had = view.file_system().policies.Of(record->policy()),
                          &wanted = view.file_system().policies.Of(policy);
   if (had.k() &&

@@ -39,8 +39,8 @@ class Cloner : ChunkContext {
     const InodeId source{request.source()}, target{request.inode()};
     std::vector<InodeId> busy{};
     bool old_tail = false;  // after a metadata restore, the source's chunks may hold stale bytes beyond its size
-    // A fencing token allocated when the clone began. A chunk with a higher token has been given a new version since,
-    // so earlier writers are already locked out.
+    // A fencing token (a rising number) allocated when the clone began. A chunk with a higher token got a new version
+    // after that, which has already locked out its earlier writers.
     uint64_t fence = 0;
     uint64_t chunks() const { return (response.length() + kChunkSize - 1) / kChunkSize; }
   };

@@ -28,8 +28,9 @@ Task<Status> CopyOnWrite::Start() {
   for (ChunkId chunk : chunks) {
     auto close = [&](View& view) -> Status {
       if (!IsOfBefore(life_, chunk.value)) return Close(view, chunk, {});
-      // The metadata was restored from a backup, and clients may have written to this copy after that backup. So delete
-      // only the record of the unfinished copy. Its replicas are kept, as ones that belong to no known chunk.
+      // This copy is unfinished according to a metadata backup that has been restored. It may have been finished and
+      // written to after that backup, so don't delete its replicas, only the record of the copy. The replicas then
+      // belong to no known chunk.
       view.Delete(CopyingKey(chunk));
       return {};
     };
@@ -79,7 +80,8 @@ Result<int64_t> CopyOnWrite::NamedByBackupsUntil(View& view, ChunkId chunk, cons
   const int64_t manual_ns = std::max(life ? life->manual_backup_ns() : 0, marks_.manual_ns.load());
   if (manual_ns && chunk.value <= marks_.manual) until = std::max(until, KeptAfter(manual_ns));
   if (chunk.value <= marks_.scheduled) until = std::max(until, view.now_ns() + marks_.scheduled_for_ns);
-  // The metadata backup that is stored on the chunkservers needs the chunk only until a later one exists.
+  // The metadata backup on the chunkservers may refer to this chunk, so keep the chunk until a later backup has
+  // replaced that one.
   if (chunk.value <= marks_.cluster) until = std::max({until, view.now_ns(), marks_.cluster_begun_ns + 1});
   return until;
 }
@@ -175,8 +177,9 @@ Status CopyOnWrite::Plan(View& view, Job* job) {
   TRY_ASSIGN(const bool sealed, MustCopy(view, id, *extent, *old));
   if (!sealed) return {};
   if (!old->written()) {
-    // The chunk has no committed data, so drop it instead of copying it. Raise the inode's change counter, so that a
-    // writer that has merely lost its session learns that its uncommitted bytes are gone.
+    // The chunk has no committed data, so remove it from the file instead of copying it. A client that lost its session
+    // may still have uncommitted writes in it. Raise the inode's change counter, so that this client learns that they
+    // are gone.
     view.MutableInode(id)->set_change(inode->change() + 1);
     return records_.DropExtent(view, id, index);
   }
@@ -189,16 +192,16 @@ Status CopyOnWrite::Plan(View& view, Job* job) {
   const uint32_t copies = CopiesOf(*inode, view.file_system().default_copies);
   const PolicyTable& policies = view.file_system().policies;
   const pb::PolicyRecord& policy = policies.Of(inode->policy());
-  // If the policy reserves the hot (SSD) class for small files and new data, the copy of a chunk in the cold class
-  // stays there. Otherwise a small write after each snapshot would move the whole chunk to SSD, only for it to be
+  // Under a `keep_small` policy, the hot (SSD) class is for small files and new data, so copy a chunk of the cold class
+  // within that class. Otherwise a small write after each snapshot would move the whole chunk to SSD, only for it to be
   // evicted again.
   const bool stays_cold =
       policy.keep_small() > 0 && HasTwoClasses(policy) && policies.ClassOf(*old, view.now_ns()) == policy.cold();
   TRY_ASSIGN(const auto targets, ChooseCopyTargets(servers_, *old, copies, stays_cold ? policy.cold() : policy.hot()));
   TRY_ASSIGN(const ChunkId into, view.NewChunkId());
   auto* planned = view.Put<pb::ChunkRecord>(CopyingKey(into));
-  // Give the new chunk a higher version than the old one. A client that has written the old chunk takes a higher
-  // version to mean that its earlier writes are durable, as it does after a chunk recovery.
+  // Give the new chunk a higher version than the old chunk. The higher version tells a client that has written the old
+  // chunk that those writes are durable, as it does after a chunk recovery.
   planned->set_version(std::max(old->version(), VersionFloor(life_)) + 1);
   for (ServerId target : targets) {
     ReplicaCopy copy{

@@ -44,11 +44,12 @@ class CopyOnWrite : ChunkContext {
     std::vector<Status> made;
   };
 
-  // Returns `begin_ns` plus the time for which chunkservers keep unknown replicas (--keep-unknown), or INT64_MAX if
-  // that is unlimited.
+  // Returns `begin_ns` plus --keep-unknown, the time for which replicas that belong to no known chunk are kept. Returns
+  // INT64_MAX if they are kept for ever.
   int64_t KeptAfter(int64_t begin_ns) const;
   Result<bool> MustCopy(View& view, InodeId id, const pb::ExtentRecord& extent, const pb::ChunkRecord& chunk) const;
-  // Returns the time (ns) until which a metadata backup may list the chunk as part of its file, or 0 if no backup does.
+  // Returns the time (ns) until which a metadata backup that refers to the chunk may exist, or 0 if no backup refers to
+  // it.
   Result<int64_t> NamedByBackupsUntil(View& view, ChunkId chunk, const pb::ChunkRecord& record) const;
   Task<Status> Run(Place place);
   Task<Status> Copy(Job* job);
@@ -56,7 +57,8 @@ class CopyOnWrite : ChunkContext {
   Task<void> MakeOne(ReplicaCopy* copy, Status* made);
   Status Plan(View& view, Job* job);
   Status Switch(View& view, const Job& job);
-  // Orders the deletion of the replicas planned for the copy `chunk`, except those in `used`, and forgets the plan.
+  // Ends a copy whose new chunk is `chunk`: deletes the record of its planned replicas, and orders the deletion of
+  // those that are not in `used`.
   Status Close(View& view, ChunkId chunk, const std::vector<pb::ReplicaRecord>& used);
 
   const BackupMarks& marks_;

@@ -103,8 +103,8 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
   const bool believed =
       !caller.read_only() && (!caller.squashed() || sessions_.CheckOpened(caller, id, *inode, kWrite).has_value());
   SessionId self(caller.session());
-  // An older client syncs the listed chunks one after another, and copy-on-write may replace a later chunk meanwhile.
-  // So if chunks can be shared, list only one chunk per reply for such a client.
+  // An older client syncs the chunks in this reply one after another, and copy-on-write may meanwhile replace a chunk
+  // that it has not reached yet. So if clones or snapshots are in use, send such a client only one chunk per reply.
   const Session* asker = sessions_.Find(self);
   const int max_remaining = view.areas().shares_chunks() && asker && !asker->knows_areas ? 1 : kMaxRemaining;
   const std::set<uint64_t> synced(request.synced_chunks().begin(), request.synced_chunks().end());
@@ -126,7 +126,8 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
     if (!record->written()) continue;  // no write to it was committed, so no reader has seen data that needs a sync
     bool others = std::any_of(record->writers().begin(), record->writers().end(),
                               [&](uint64_t writer) { return writer != self.value; });
-    others |= record->references() > 0;  // the caller may have written it as part of another file
+    // A cloned chunk counts as written by others, since the caller may have written it through another file.
+    others |= record->references() > 0;
     if (others && response->remaining_size() < max_remaining) {
       TRY(AddExtent(view, caller, id, index, response->mutable_remaining()));
     }
@@ -134,9 +135,9 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
   return {};
 }
 
-// Call when the client has synced all replicas of `chunk`. Removes writers from the chunk's record, except those that
-// may still be writing and those whose session has expired, whose writes may still arrive. If none remain, marks the
-// chunk as synced.
+// Call when the client has synced all replicas of `chunk`. Removes the writer sessions from the chunk's record, and
+// marks the chunk as synced if none remain. Keeps sessions that may still be writing, and expired sessions, whose
+// writes may still arrive.
 Status DataOps::ClearWriters(View& view, const pb::FsyncRequest& request, uint64_t index, ChunkId chunk,
                              const pb::ChunkRecord& record) {
   InodeId id(request.inode());

@@ -59,8 +59,8 @@ Task<Status> RoomMaker::CopyToSpare(ChunkId chunk) {
 
 Task<Status> RoomMaker::MakeRoom(RecoveryRequest request) {
   CO_TRY_ASSIGN(const pb::ChunkRecord record, co_await RecordOfChunk(request.chunk));
-  // If the chunk's version is newer than the writer's, the writer has not tried the current replicas yet, so don't
-  // refuse it for lack of space.
+  // Check for enough space only if the writer failed on the chunk's current version. If there is a newer version, the
+  // writer has not tried its replicas yet, and they may have room.
   if (record.version() <= request.version) {
     CO_TRY(CheckWorthTrying(record));
   }

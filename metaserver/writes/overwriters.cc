@@ -17,7 +17,8 @@ void Overwriters::Register() {
   sessions_.OnClosed([this](SessionId session, InodeId file) { End({session, file}); });
   sessions_.OnLapsing([this](SessionId session) { return PresumeAll(session); });
   leases_.OnReturned([this](SessionId session, InodeId file, LeaseMode kept) {
-    if (kept == LeaseMode::kNone) End({session, file});  // a client that gives up its lease also drops its write grants
+    // A client that gives up its lease on the file also gives up its permission to write the file's chunks.
+    if (kept == LeaseMode::kNone) End({session, file});
     else StoreSoon({session, file});
   });
 }
@@ -42,7 +43,7 @@ void Overwriters::Tick() {
 
 void Overwriters::Add(View& view, const pb::Caller& caller, InodeId file, bool store) {
   const Open open{SessionId(caller.session()), file};
-  if (!sessions_.IsOpen(open.session, file)) return;  // a client keeps no write grant for a closed file
+  if (!sessions_.IsOpen(open.session, file)) return;  // a client can't overwrite a file that it has closed
   const auto known = entries_.find(open);
   const bool is_stored = known != entries_.end() && known->second.stored;
   const bool puts = is_stored ? known->second.uid != caller.uid() : store;
@@ -70,7 +71,8 @@ void Overwriters::StoreSoon(Open open) {
 }
 
 Task<void> Overwriters::StoreAll() {
-  co_await background_.loop().Yield();  // let the other files of the same request join this batch
+  // Yield first, so that entries for the current request's other files are stored in the same batch.
+  co_await background_.loop().Yield();
   while (!due_.empty() && !background_.stopping()) {
     std::vector<Open> some;
     while (!due_.empty() && some.size() < kOverwritersInBatch) some.push_back(due_.extract(due_.begin()).value());
@@ -112,8 +114,8 @@ Task<void> Overwriters::PresumeAll(SessionId session) {
     auto presume = [&](View& view) { return Presume(view, writer, open); };
     const Result<TxnId> presumed = co_await driver_.Submit(presume);
     const ErrorCode code = presumed ? ErrorCode::kOk : presumed.error().code;
-    // Don't log kReadOnly. A read-only metaserver can't end the session either, so it will later retry that, and with
-    // it this update of the file's times.
+    // kReadOnly is not worth logging. A read-only metaserver can't end the session either, so it tries that again
+    // later, and then repeats this update of the file's times.
     if (code == ErrorCode::kOk || code == ErrorCode::kReadOnly || code == ErrorCode::kCancelled) continue;
     LogError("inode {:x} may have been overwritten, but keeps its times: {}", open.file.value,
              ToString(presumed.error()));

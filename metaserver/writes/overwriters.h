@@ -13,9 +13,9 @@ namespace shoal::meta {
 
 class Leases;
 
-// A client that may be overwriting a file is stored in the format of a change feed's writer record
-// (KeyKind::kFeedWriter), which older metaservers can read. This number takes the place of the user id in that record's
-// key, and matches no real user.
+// The fact that a client may be overwriting a file is stored as a KeyKind::kFeedWriter record. That kind is borrowed
+// from change feeds, so that older metaservers can read it. To tell the two uses apart, the key has this number, which
+// matches no real user, in place of the user id.
 inline constexpr uint64_t kOverwriterNumber = (uint64_t{1} << 32) | kUnknownUser;
 
 // Tracks which clients may be overwriting which files. A client with a write grant for an already written chunk sends
@@ -34,19 +34,19 @@ class Overwriters : ChunkContext {
   Overwriters(const ChunkContext& context, Leases& leases) : ChunkContext(context), leases_(leases) {}
   void Register();
   Task<Status> Start();
-  // Does the periodic storing and cleanup of entries. Must not be called until the clients have finished replaying
-  // requests after a restart.
+  // Called periodically. Writes pending entries to the metadata, and ends entries from before a restart whose files are
+  // no longer open. Must not be called until the clients have finished replaying requests after a restart.
   void Tick();
 
   // Records that the caller may overwrite `file`. Call it within any operation that leaves the caller with a write
   // grant for an already written chunk of the file.
   void Note(View& view, const pb::Caller& caller, InodeId file) { Add(view, caller, file, true); }
   // Records that the caller may overwrite `file`, whose first bytes it is committing. Most such files are closed at
-  // once, so the entry stays in memory only. It is written to the metadata after two calls of Tick, or when another
-  // client accesses the file.
+  // once, so the entry is at first kept only in memory. It is written to the metadata after two calls of Tick, or when
+  // another client accesses the file.
   void NoteNew(View& view, const pb::Caller& caller, InodeId file) { Add(view, caller, file, false); }
 
-  // Adds the entry for one stored record. LoadKind calls this at startup.
+  // Adds the in-memory entry for a record read from the metadata. LoadKind calls this at startup.
   void Follow(const Key& key, const pb::FeedActor* actor);
 
  private:
@@ -73,9 +73,10 @@ class Overwriters : ChunkContext {
   Leases& leases_;
   std::map<Open, Entry> entries_;
   std::vector<Open> loaded_;  // entries loaded at startup; their sessions may have closed the files since
-  // Entries that are not stored yet, queued since the last Tick (newer_) and in the interval before it (older_).
+  // Entries that exist only in memory so far. Each Tick stores `older_` in the metadata, and moves `newer_` to
+  // `older_`.
   std::vector<Open> newer_, older_;
-  std::set<Open> due_;  // entries whose stored records may have to be written or deleted
+  std::set<Open> due_;  // entries whose metadata records StoreAll may have to write or delete
   bool storing_ = false;
 };
 

@@ -11,12 +11,12 @@ namespace shoal::meta {
 enum class ReplicaSync {
   kSynced,
   kPending,
-  kFailed,  // the replica is bad, or some disk of its server could not sync
+  kFailed,  // the replica is known to be faulty, or some disk of its server could not sync
   kDead,    // the replica's server is down
 };
 
-// Returns the index of the replica to sync next, or nullopt if the chunk counts as durable. All pending replicas must
-// be synced. Failed and dead ones are tried only if no replica is synced.
+// Returns the index of the replica to sync next, or nullopt if the chunk counts as durable. Every kPending replica must
+// be synced. kFailed and kDead replicas are tried only if no replica is kSynced.
 inline std::optional<size_t> NextToSync(std::span<const ReplicaSync> replicas) {
   for (const ReplicaSync state :
        {ReplicaSync::kPending, ReplicaSync::kSynced, ReplicaSync::kFailed, ReplicaSync::kDead}) {

@@ -46,8 +46,8 @@ class TreeChunks {
   Driver& driver_;
   Store& store_;
   const uint64_t snapshot_;
-  std::vector<InodeId> inodes_;  // found, and not read yet
-  std::vector<Key> scans_;       // resume keys of unfinished scans, of a directory's entries or a file's extents
+  std::vector<InodeId> inodes_;  // inodes that the walk has found but not read yet
+  std::vector<Key> scans_;       // for each unfinished scan of a directory's entries or a file's extents, its next key
   uint64_t digest_ = 0;
 };
 

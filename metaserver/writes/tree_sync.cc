@@ -14,7 +14,9 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kTreeSyncTime = 60s;
-constexpr Duration kBeforeSearch = 300ms;  // wait for SYNC_REPLICAS before syncing chunk by chunk; most syncs take less
+// How long to wait for the chunkservers to sync everything (SYNC_REPLICAS) before syncing chunk by chunk. Most answer
+// sooner.
+constexpr Duration kBeforeSearch = 300ms;
 constexpr Duration kReplicaSyncTry = 5s;
 const size_t kServerPage = TestCap<size_t>(256);
 
@@ -140,8 +142,9 @@ Result<std::optional<TreeSync::Unsynced>> TreeSync::FindUnsynced(View& view, con
   return Unsynced{*current[*next], record->version()};
 }
 
-// Checks one page of the chunks of a server that has not synced, and removes the server from `job->unsearched` after
-// its last page. The scan does not advance past a chunk that is not durable, whether or not that belongs to the tree.
+// Checks whether one page of a slow server's chunks is already durable, and removes the server from `job->unsearched`
+// after its last page. Stops at the first chunk that is not durable, even one outside the tree; the next call resumes
+// at that chunk.
 Task<Status> TreeSync::SearchServers(Job* job) {
   std::erase_if(job->unsearched, [job](const auto& entry) { return !job->round->unfinished.contains(entry.first); });
   if (job->unsearched.empty()) co_return Status();
@@ -195,8 +198,9 @@ Task<Status> TreeSync::SyncChunk(Job* job, FileChunk chunk) {
   co_return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
 }
 
-// Syncs one replica with SYNC_CHUNK. Unlike SYNC_REPLICAS, that waits neither for the server's other disks nor for it
-// to have read all replica headers. Runs a recovery instead if the replica is faulty or may have lost writes.
+// Syncs one replica with SYNC_CHUNK. Unlike SYNC_REPLICAS, that request does not wait for the server's other disks, or
+// for the server to finish reading all replica headers. If the replica is faulty or may have lost writes, runs a chunk
+// recovery instead.
 Task<Result<bool>> TreeSync::SyncReplica(Round* round, ChunkId chunk, Unsynced unsynced) {
   const uint32_t server = unsynced.replica.server();
   if (!servers_.IsLive(server)) co_return Fail(ErrorCode::kUnavailable, "it is down");

@@ -18,10 +18,10 @@ class Recovery;
 // Returns the tree that `request` asks to sync, with a deadline. Requires that the request names an inode.
 TreeToSync TreeOf(const pb::SyncAllRequest& request);
 
-// Makes a tree's data durable. It asks all chunkservers to sync everything, which normally suffices. If some don't do
-// so promptly, it alternates between two searches and stops when either ends. One walks the tree and syncs each chunk
-// that still needs it. The other checks whether the slow servers hold any chunk that is not durable. So the time
-// depends on the shorter search.
+// Makes the data of a directory tree durable. First asks all chunkservers to sync everything, which normally suffices.
+// If some servers are slow to do so, it alternates between two searches, and is done when either ends. One search walks
+// the tree and syncs each chunk that still needs it. The other scans the slow servers' chunks, and ends if all are
+// already durable.
 //
 // Namespace thread; must outlive its calls. Fails with kBusy, naming the file and server that can't be synced; with
 // kNotReady if a snapshot's data may have been lost while it was taken, or if the metaserver stops; or with the store's
@@ -36,11 +36,13 @@ class TreeSync : ChunkContext {
   Task<Status> SyncNextChunks(Pages& chunks);
 
  private:
-  // The results of sending SYNC_REPLICAS to every server. Snapshots recorded in the same transaction share one Round.
+  // The results of asking every chunkserver to sync all its replicas (SYNC_REPLICAS). Snapshots that were created in
+  // the same transaction share one Round.
   struct Round {
     TxnId recorded;
     std::set<ServerId> unfinished;  // servers that have not yet synced all their replicas
-    // Servers that have synced all their replicas, except those they reported as possibly missing writes (`in_doubt`).
+    // Servers that have synced their replicas. Any replicas that they reported as possibly missing writes are in
+    // `in_doubt`, and don't count as synced.
     std::set<ServerId> synced;
     std::set<ServerId> failed;
     std::set<InstanceId> in_doubt;
@@ -67,7 +69,7 @@ class TreeSync : ChunkContext {
   Task<Status> SearchServers(Job* job);
   Task<void> SyncInto(Job* job, FileChunk chunk);
   Task<Status> SyncChunk(Job* job, FileChunk chunk);
-  // Syncs one replica. Returns true if that needed a recovery, which has made all replicas of the chunk durable.
+  // Syncs one replica. Returns true if a chunk recovery had to run instead; all replicas of the chunk are then durable.
   Task<Result<bool>> SyncReplica(Round* round, ChunkId chunk, Unsynced unsynced);
 
   Recovery& recovery_;

@@ -8,16 +8,16 @@
 
 namespace shoal::meta {
 
-// For each inode, the indices of the chunks that may have data that is not yet synced on all replicas. This only caches
-// the `unsynced` flags of the chunk records. A cached inode has all such chunks listed; any other inode must first be
-// loaded from those records. Namespace thread; owner: DataOps.
+// For each inode, the indices of the chunks whose data may not be synced on all replicas yet. This is only a cache of
+// the `unsynced` flags in the chunk records. An inode's list is either complete or absent; if absent, it must be loaded
+// from those records. Namespace thread; owner: DataOps.
 class UnsyncedIndex {
  public:
   // Returns the indices of the inode's unsynced chunks, or null if they are not cached. To load them, call BeginLoad,
   // Marked for each, and EndLoad.
   const std::set<uint64_t>* Find(InodeId id) const;
-  // Notes that the chunk at `index` is flagged unsynced. Does nothing if the inode is not cached, unless `fresh` says
-  // that the current operation created the inode, so that it has no other unsynced chunks.
+  // Notes that the inode's chunk at `index` is unsynced. Does nothing if the inode is not cached, unless `fresh` is
+  // set. `fresh` means that the current operation created the inode, so this is its only unsynced chunk.
   void Marked(InodeId id, uint64_t index, bool fresh);
   void Cleared(InodeId id, uint64_t index);
   void BeginLoad(InodeId id);

@@ -86,8 +86,9 @@ void ActAsUnit() {
 
 [[noreturn]] void Monitor(ClusterCommand& command, const std::string& program, Duration settle) {
   std::multiset<std::string> told;
-  // How long the health has differed from what was last reported. It decays slowly instead of resetting while the two
-  // match, so that an intermittent problem is reported too.
+  // How long the cluster's health has differed from the last report; a new report is made when this reaches `settle`.
+  // While the health matches the report, this shrinks slowly instead of resetting, so that an intermittent problem is
+  // reported too.
   Duration differing{};
   const Duration every = std::clamp<Duration>(settle / 3, 100ms, 10s);
   for (SteadyTime looked = Now();; std::this_thread::sleep_for(every)) {

@@ -18,7 +18,7 @@
 namespace shoal::cli {
 namespace {
 
-constexpr uint32_t kUsualPort = kMetaPort + 1;  // the port on which the metaserver itself serves the page
+constexpr uint32_t kUsualPort = kMetaPort + 1;  // the port on which the metaserver itself serves the status page
 constexpr Duration kAnswerTime = 5s;
 // How long a query waits for a standby metaserver to take over; a little less than the web page's own timeout.
 constexpr Duration kTakeOverTime = 9s;

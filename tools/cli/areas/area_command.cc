@@ -76,8 +76,8 @@ std::optional<Failure> AreaCommand::CheckSince(std::optional<FileTime> since) co
 // ---- the connection ----
 
 std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
-  // Find each path's cluster. If none is configured, a path like shoal:/a belongs to the cluster of the command's other
-  // path.
+  // Find each path's cluster. If this machine has no configured cluster, a path that names none, like shoal:/a, is
+  // taken to be in the cluster of the command's other path.
   const bool keyless = access(command_.settings().key.c_str(), R_OK) != 0;
   const bool configured = !command_.settings().meta.empty() || !keyless;
   std::vector<ClientSettings> named;
@@ -91,8 +91,8 @@ std::expected<ClientSettings, Failure> AreaCommand::FindCluster() {
     if (configured || path.into->names_cluster) named.push_back(own);
   }
   if (named.empty()) named.push_back(command_.settings());
-  // A user without a key borrows a mount's key, for which the mounted directory is "/". A path outside that mount would
-  // resolve to the wrong file, so refuse it.
+  // A user without a key borrows one from a mount, and then sees the mounted directory as "/". A path outside that
+  // mount would resolve to the wrong file, so refuse it.
   const auto is_elsewhere = [&](const DeclaredPath& path) {
     return options().Given(path.name) && path.into->mountpoint != paths_.front().into->mountpoint;
   };
@@ -127,7 +127,7 @@ std::optional<Failure> AreaCommand::Connect() {
   if (fs_->cluster_uuid() != settings->known->uuid())
     return NoContact({ErrorCode::kWrongCluster, "the addresses lead to several clusters"}, *settings);
   // The quota, trash and changes commands read the metaserver's records directly, so first make this machine's mounts
-  // flush their buffered changes. The other commands cause all mounts to flush anyway.
+  // flush their buffered changes. The other commands need no such step, as their requests make all mounts flush.
   const std::string& verb = command_.verb();
   if (verb.starts_with("quota") || verb.starts_with("trash") || verb.starts_with("changes"))
     FlushMounts(command_, command_.settings(), paths_.empty() ? "" : paths_.front().text);

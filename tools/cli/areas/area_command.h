@@ -55,8 +55,9 @@ class AreaCommand {
   // Calls Parse and then Connect. Returns an exit status if the command should end now.
   std::optional<int> Start(const Arguments& arguments);
 
-  // Moves the command and `feed` to a new session, and closes the old one. The old session holds cache leases on the
-  // path's directories, and clients that change those would have to wait if this process were suspended.
+  // Gives up this command's cache leases, by moving the command and `feed` to a new metaserver session and closing the
+  // old one. Otherwise, if this process were suspended, clients that change the path's directories would have to wait
+  // for those leases.
   FsStatus ShedLeases(ChangeFeed& feed);
 
   FileSystem& fs() { return *fs_; }

@@ -109,8 +109,8 @@ int AnswerReverted(AreaCommand& run, const Location& path, const RevertResult& d
         "{} left alone, since other changes would be lost. To revert one anyway: shoal restore PATH --from {}\n",
         Count(done.conflicts, "conflict"), Quoted(done.from));
   }
-  // If the restore recreated the path, the backup snapshot taken before it lacks the path, so advise removing it
-  // instead of restoring from that snapshot.
+  // Say how to reverse the restore. That normally means restoring from the snapshot taken just before it
+  // (`done.backup`). If the path did not exist then, advise removing it instead.
   const bool was_missing = changes.top_changes == std::vector{Change::Kind::kRemoved};
   if (!done.backup.empty() && was_missing) text += "To reverse this, remove it again.";
   if (!done.backup.empty() && !was_missing)

@@ -15,13 +15,14 @@ namespace shoal::cli {
 
 // How a command uses a path argument.
 struct PathUse {
-  bool follow = true;     // follow a symbolic link in the last component
-  bool destroys = false;  // the command destroys data, so a bare /a/b is not taken to mean shoal:/a/b
+  bool follow = true;  // follow a symbolic link in the last component
+  // The command destroys data, so don't guess that /a/b, if it is not a local path, means shoal:/a/b.
+  bool destroys = false;
 };
 
 // A path argument, resolved to a path in a cluster.
 struct Location {
-  std::string path;   // from the root of the file system, with a "/" in front
+  std::string path;   // absolute path in the cluster's file system
   std::string typed;  // the path as the user gave it, in a form usable in suggested commands
   bool names_cluster = false;
   // True if the command uses the key of a mount of a subdirectory, and so can't see anything above that directory.

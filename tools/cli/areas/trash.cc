@@ -100,7 +100,8 @@ int SwitchTrash(AreaCommand& run, bool on, const Arguments& arguments) {
     return run.Fail(on ? "turn on the trash of" : "turn off the trash of", dir, set.error());
   const auto trash = run.fs().GetTrash(dir.path);
   if (!trash) return run.Fail("read the new trash setting of", dir, trash.error());
-  // The cluster has never used trash, so "off" was not stored: any stored trash setting would rule out downgrading it.
+  // The cluster has never used trash, so the metaserver did not store "off". Any stored trash setting would prevent
+  // downgrading the cluster to an older release.
   if (trash->directory.empty()) {
     return run.Answer(dir, TrashJson(*trash),
                       "This cluster has no trash yet, so nothing was changed. To exempt " + dir.Shown() +

@@ -27,9 +27,9 @@ void TrashRows::Add(const TrashEntry& entry, bool fold) {
   AddTotals(row, &above);
 }
 
-// An entry is still in `waiting_` if it was listed after its directory (being in another directory's trash), or if its
-// directory was not listed at all. Take adds such entries to the nearest ancestor's row, or makes a row for their
-// directory.
+// `waiting_` still holds the totals of entries that found no row for their directory: either the directory was listed
+// before them (as they are in different trashes), or it was not listed at all. Adds those totals to the nearest
+// ancestor's row, or makes a row for the directory.
 std::vector<TrashRow> TrashRows::Take() {
   std::map<std::string, size_t> directories;
   for (size_t i = 0; i < rows_.size(); ++i) {

@@ -26,7 +26,7 @@ class TrashRows {
 
  private:
   std::vector<TrashRow> rows_;
-  // Totals of merged entries whose directory has not been added yet, by its path.
+  // By directory path, the totals of entries that are to be merged into that directory's row once it is added.
   std::map<std::string, TrashRow> waiting_;
 };
 

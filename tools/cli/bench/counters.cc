@@ -80,7 +80,8 @@ void AddUses(const MachineCounters& before, const MachineCounters& after, Eviden
   for (const auto& [name, link] : after.links) {
     const auto was = before.links.find(name);
     if (was == before.links.end() || evidence.seconds <= 0) continue;
-    // Ignore a link above this utilization: an emulated card may exceed its reported speed.
+    // Ignore a network link whose utilization is above this: an emulated network card can be faster than the speed that
+    // it reports.
     constexpr double kCredible = 1.1;
     const double busy = (link.bytes - was->second.bytes) / evidence.seconds / link.bytes_per_second;
     if (busy >= 0 && busy <= kCredible) evidence.uses.push_back({Limit::kLink, name, busy});

@@ -10,7 +10,9 @@
 
 namespace shoal::cli::bench {
 
-inline constexpr size_t kLargeBytes = 1 << 20, kSmallBytes = 4 << 10;  // bytes per read or write
+// Bytes per read or write: kLargeBytes in the large-transfer benchmarks, kSmallBytes in those of small files and synced
+// writes.
+inline constexpr size_t kLargeBytes = 1 << 20, kSmallBytes = 4 << 10;
 
 // The stop flag and the operation count that the threads of one benchmark share. Thread-safe.
 struct Pace {

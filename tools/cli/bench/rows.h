@@ -21,7 +21,7 @@ struct Measured {
   Evidence evidence;
 
   double PerSecond() const { return static_cast<double>(evidence.operations) / evidence.seconds; }
-  std::string Rate() const;  // "310 MiB/s", "4100/s"
+  std::string Rate() const;  // Returns the result as text, such as "310 MiB/s" or "4100/s".
 };
 
 // The results of all benchmarks, with caveats to print below them.

@@ -16,16 +16,16 @@ constexpr double kFewestTrips = 0.5, kMostTrips = 4;
 // thread look saturated.
 constexpr double kPollingRate = 2500;
 
-// Returns true if the resource is saturated. A disk that can serve many requests at once looks fully busy with just
-// one, so a disk must also average one queued request, or half as many outstanding requests as there are benchmark
-// threads (`jobs`).
+// Returns true if the resource is saturated. A disk that can serve many requests at once looks fully busy with just one
+// request. So a busy disk counts only if, on average, a request is waiting in its queue, or it has at least `jobs` / 2
+// requests outstanding. `jobs` is the number of benchmark threads.
 bool IsSaturated(const Use& use, uint32_t jobs) {
   if (use.busy < kSaturated) return false;
   return use.kind != Limit::kDisk || use.waiting >= 1 || use.at_work + use.waiting >= jobs / 2.0;
 }
 
-// Ranks saturated resources; the highest is reported. Disks rank lowest, because a shortage of CPU also makes disk
-// requests take longer.
+// Returns the rank of a kind of resource. Of several saturated resources, the highest ranked is reported as the
+// bottleneck. Disks rank lowest, because a shortage of CPU also makes disk requests take longer.
 int Precedence(Limit kind) { return kind == Limit::kDisk ? 0 : kind == Limit::kProcessors ? 1 : 2; }
 
 std::string Describe(const Use& use) {

@@ -22,7 +22,7 @@ namespace {
 using fuse::CacheCall;
 
 constexpr size_t kCacheThreads = 16;
-// How many bytes of a file one worker task covers: kReadShare for actions that read the data (warm, verify),
+// How many bytes of a file one worker task handles: kReadShare for actions that read the data (warm, verify),
 // kIndexShare for those that use only the cache's index (show, drop).
 constexpr uint64_t kReadShare = 16 << 20, kIndexShare = 1 << 30;
 constexpr size_t kMostCacheErrors = 100;

@@ -35,8 +35,9 @@ Result<Destination> FindDestination(const Named& target, bool one, const std::st
   if (!into && (!one || (!there && !IsAboutPath(there.error()))))
     return Fail(there ? Error{ErrorCode::kNotDirectory, ""} : there.error());
   Result<Spot> spot = FindSpot(tree, target.path);
-  // If the resume file `mark` lies beside the target directory, an interrupted run of this command created that
-  // directory as the copy of the source. Resume that copy, instead of nesting a second one inside it.
+  // The target is an existing directory, so the source would normally be copied into it. But if the resume file `mark`
+  // lies beside it, the directory is itself the copy that an interrupted run of this command began. Then resume that
+  // copy.
   const bool ours = into && one && spot && !spot->name.empty() && tree.Child(spot->directory, mark);
   if (into && !ours) return Destination{std::make_shared<const Node>(std::move(*there)), ""};
   if (!spot) return Fail(spot.error());
@@ -52,7 +53,8 @@ std::string Describe(const std::vector<Named>& sources, const Named& target, Fil
   return text + name(target);
 }
 
-// Resolves the symbolic links in a local directory's path, because the copy may replace one of them.
+// Returns the local `directory` with the symbolic links in its path resolved, because the copy may overwrite one of
+// those links.
 Node WithoutLinks(Node directory) {
   std::error_code error;
   const std::filesystem::path real = std::filesystem::canonical(directory.path.Text(), error);
@@ -104,12 +106,12 @@ int Copy(FileCommand& run, const std::vector<Named>& sources, const Named& targe
     return run.End({{"files", 0}});
   }
   const bool long_work = !from_input && TakesLong(sources, options);
-  // A short copy is never resumed, so add the random run id, which no later run will match.
+  // A short copy is never resumed. Add this run's random id to the copy's identity, so that no later run matches it.
   if (!long_work) what += this_run;
   CopyMark mark(*target.tree, target.tree == local ? WithoutLinks(*to->directory) : *to->directory, what);
   if (long_work) {
-    // Create and lock the resume file. Ignore errors: copying works without it, and an unwritable directory is reported
-    // by the copies themselves.
+    // Create and lock the file that lets a later run resume this copy. Ignore errors: copying works without it, and if
+    // the directory is unwritable, copying the files reports that.
     (void)mark.Take([&] {
       fmt::print(stderr, "shoal cp: waiting for another run of this command, which may just have died (up to 30 s)\n");
     });

@@ -27,12 +27,13 @@ class SourceCopier {
   const CopyOptions& options_;
   std::set<std::string> names_;               // last path components of the sources so far
   std::map<std::string, std::string> files_;  // source path of each copied file, by target name
-  // (target name, device, inode) of source directories; different ones with the same name are merged.
+  // (target name, device, inode) of each source directory so far, to detect one that is given twice. Different
+  // directories with the same name are merged in the target.
   std::set<std::tuple<std::string, uint64_t, InodeId>> directories_;
 };
 
-// Starts copying `source`. Sources are copied concurrently, except that one that may conflict with others, such as by
-// having the same name, first waits for the earlier copies to finish (Settle).
+// Starts copying `source`. Sources are normally copied concurrently. If this source may conflict with an earlier one,
+// as by having the same name, first waits for the earlier copies to finish (Settle).
 void SourceCopier::Copy(const Named& source) {
   const std::string own = NameOf(source.path);
   if (!names_.insert(own).second || !IsName(own)) copier_.Settle();
@@ -45,8 +46,8 @@ void SourceCopier::Copy(const Named& source) {
   if (alone) copier_.Settle();
 }
 
-// Returns true if `source` should be copied. Returns false if it repeats an earlier source, or would overwrite the copy
-// of an earlier source with the same name. Then prints why, except for a name clash under --no-clobber.
+// Returns true if `source` should be copied. Returns false, and prints why, if it repeats an earlier source or would
+// overwrite the copy of an earlier source with the same name. With --no-clobber, the latter case prints nothing.
 bool SourceCopier::IsNew(const Named& source, const Node& node, const Copier::Target& target) {
   if (node.IsDirectory()) {
     if (!options_.recursive || directories_.emplace(target.name, node.device, node.attr.inode).second) return true;

@@ -44,7 +44,8 @@ class DiskUsage : public TreeVisitor {
   // `named_` holds the inodes of the path arguments. `seen_` holds the visited inodes that the walk could reach again
   // (path arguments and hard-linked files), so that each is counted once.
   std::set<std::pair<FileTree*, InodeId>> named_, seen_;
-  // The grand total, then the running sum for each level of the walk. nullopt marks an inode that was already counted.
+  // A stack: the grand total, then the running sum of each node from the top of the walk to the current one. nullopt
+  // stands for an inode that was already counted.
   std::vector<std::optional<uint64_t>> sums_ = {0};
   // Total bytes below each directory, as read from its quota's usage counters. These directories are not walked.
   std::map<std::pair<FileTree*, InodeId>, uint64_t> counted_;

@@ -151,7 +151,8 @@ class LocalFile : public OpenFile {
 
 class LocalTree : public FileTree {
  public:
-  std::string Epoch(bool) override { return MachineId(); }  // changes at each reboot
+  // Returns an id that changes at each reboot, since a reboot may have lost unsynced writes.
+  std::string Epoch(bool) override { return MachineId(); }
   const client::Cred& Caller() const override { return caller_; }
   std::string ClusterOf(const Node& node) const override { return MountedCluster(node); }
 
@@ -254,7 +255,7 @@ class LocalTree : public FileTree {
     if ((change.uid || change.gid) && lchown(path, change.uid.value_or(kSame), change.gid.value_or(kSame)) != 0)
       return Fail(LastError());
     if (change.mode && !node.IsLink() && chmod(path, *change.mode) != 0 && errno != EPERM)
-      return Fail(LastError());  // EPERM is ignored, since file systems such as FAT have no modes
+      return Fail(LastError());  // chmod's EPERM is ignored above, since file systems such as FAT have no modes
     const timespec times[2] = {ToTimespec(change.atime_ns), ToTimespec(change.mtime_ns)};
     return Done(utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW));
   }

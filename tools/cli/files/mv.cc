@@ -24,8 +24,8 @@ Error CheckReplace(FileTree& tree, const Node& source, const Node& there, const 
   const Result<bool> leads = LeadsTo(tree, source, tree, there);
   if (!leads) return {leads.error().code, fmt::format("cannot stat '{}': {}", from, Why(leads.error()))};
   bool same = there.IsSame(source) || *leads;
-  // `source` is a symbolic link to the inode of `there`. If it points to a different hard link of that inode, replacing
-  // `there` loses no data, so the two don't count as the same file.
+  // `source` is a symbolic link that leads to the inode of `there`, which has several hard links. If it leads there by
+  // a different name, replacing `there` loses no data, so the two don't count as the same file.
   if (*leads && !there.IsDirectory() && there.attr.nlink > 1) {
     Result<Spot> behind = FindSpot(tree, source.path.Text());
     if (behind) behind = FollowLinks(tree, std::move(*behind));

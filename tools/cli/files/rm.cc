@@ -89,7 +89,9 @@ void Remover::Remove(const Named& path) {
   Result<Node> node = spot ? tree.Child(spot->directory, name) : Result<Node>(Fail(spot.error()));
   if (node && path.path.ends_with('/') && !node->IsDirectory()) {
     node = tree.Find(path.path, true);
-    if (node) {  // refuse "link/": rm(1) would empty the link's directory and then fail on the link
+    // Refuse a symbolic link with a trailing slash. rm(1) would empty the directory that it points to, and then fail on
+    // the link.
+    if (node) {
       return run_.Complain(shown, ErrorCode::kNotDirectory,
                            fmt::format("cannot remove '{}': it is a symbolic link: leave out the slash to remove that, "
                                        "or add * for what is in its directory",

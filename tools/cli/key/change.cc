@@ -23,8 +23,8 @@ namespace shoal::cli {
 namespace {
 
 // How long to wait for servers and mounts to pick up a changed key file. Servers check their key files every second,
-// and mounts report their keys every ten. The short timeout applies when only processes on other machines are missing,
-// since the file may not have been copied there yet.
+// and mounts report their keys every ten. kTimeoutWithOthers applies if all processes still awaited are on other
+// machines, where the file may not have been copied yet. Otherwise kKeyChangeTimeout applies.
 constexpr Duration kKeyChangeTimeout = 20s, kTimeoutWithOthers = 3s;
 
 using Holder = pb::ListKeysResponse::Holder;
@@ -35,8 +35,9 @@ bool Has(const Holder& holder, const ClusterKey::Secret& secret) {
 bool Uses(const Holder& holder, const ClusterKey::Secret& secret) {
   return !holder.keys().empty() && holder.keys(0) == KeyId(secret);
 }
-// Returns true if a session with this client key may still depend on the cluster key `secret`: it uses the copy of the
-// client key that was derived from `secret`, rather than a renewed one, or has not yet reported which it uses.
+// Returns true if a session of `client` may still depend on the cluster key `secret`. Client keys are derived from a
+// cluster key, so that is so if the session's key was derived from `secret`, or if the session has not yet reported its
+// key.
 bool Uses(const pb::ListKeysResponse::Client& client, const ClusterKey::Secret& secret) {
   ClusterKey cluster;
   cluster.bytes = secret;
@@ -194,8 +195,8 @@ int RunKeyDrop(const Arguments& arguments) {
     Dropped dropped{*key.last, {}};
     auto late = change.FindLate([&](const Holder& holder) { return Uses(holder, key.bytes); }, &dropped);
     if (!late) return change.command.Fail(late.error());
-    // Advise copying the cluster key to the other machines only if a server or mount that holds it still uses the old
-    // one. Users of restricted client keys must not be given the cluster key.
+    // Advise copying the new cluster key to other machines only if a server or mount still uses the old cluster key.
+    // Clients with a restricted key must not be given the cluster key; they get a new key file of their own.
     std::string next = late->empty() ? "" : change.Distribute();
     for (const std::string& name : dropped.used) {
       late->push_back(ClientsWith(name));

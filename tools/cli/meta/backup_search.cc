@@ -113,7 +113,7 @@ std::expected<void, Failure> BackupSearch::Listen(std::vector<Address>* chunkser
 }
 
 std::expected<void, Failure> BackupSearch::AskAll(const std::vector<Address>& chunkservers) {
-  if (context_.name.empty()) return {};  // Find loaded no key, so no server can be asked
+  if (context_.name.empty()) return {};  // without a cluster key (see Find), no server can be asked
   AwaitNames(chunkservers);
   AllowDescriptors(channels_.size() + chunkservers.size() + 1024);
   RunOn(loop_, AskEach(&chunkservers));

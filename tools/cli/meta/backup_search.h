@@ -12,10 +12,10 @@
 
 namespace shoal::cli {
 
-// Searches chunkservers for metadata backups. It asks the chunkservers that the user names, those that connect to the
-// metaserver's port on this machine, those on the metaservers' machines, and then all that the backup itself lists. It
-// fails if a metaserver of the cluster is still running, since the metadata is then not lost. Lives on a command's
-// stack; the calls block.
+// Searches chunkservers for metadata backups. It asks the chunkservers that the user names, any that connect to the
+// metaserver's port on this machine, and any on the metaservers' machines. Then it asks all chunkservers listed in the
+// backup that it found. Fails if a metaserver of the cluster is still running, since the metadata is then not lost.
+// Lives on a command's stack; the calls block.
 class BackupSearch {
  public:
   explicit BackupSearch(ClusterCommand& command) : command_(command) { loop_.Start(); }
@@ -54,11 +54,12 @@ class BackupSearch {
   ClusterCommand& command_;
   EventLoop loop_{"search"};
   RpcContext context_;
-  std::map<std::string, Channel> channels_;  // by address
+  std::map<std::string, Channel> channels_;  // connections to chunkservers, by address
   std::deque<Copy> copies_;
   std::vector<std::string> unusable_;  // reasons why other backups can't be used, to be printed as warnings
   std::string cluster_;                // uuid of the cluster to restore; empty until one is chosen
-  std::string served_;                 // name of a chunkserver that a metaserver still serves, if one was found
+  // Name of a chunkserver that still has a lease from a running metaserver, if one was found. The search then fails.
+  std::string served_;
   uint32_t incarnation_ = 0;
   std::set<std::string> answered_;            // uuids of the chunkservers that have answered
   std::map<std::string, std::string> named_;  // the chunkservers listed in the backup: name by uuid

@@ -111,8 +111,9 @@ std::expected<void, Failure> ChangeMembers(const ClientSettings& settings, const
   TRY_ASSIGN(const auto metaserver, MetaConnection::Connect(settings, verb));
   pb::ChangeStandbysRequest request;
   request.set_change(change);
-  // When enabling standbys, send the host by which this command reached the metaserver. If the connection went over
-  // loopback, the metaserver uses that host as its address in the member list, unless it is loopback too.
+  // When enabling standbys, send the host name or address by which this command reached the metaserver. If the
+  // connection itself went over loopback, the metaserver records this host as its own address for the standbys, unless
+  // the host is a loopback one too.
   request.set_name(change == pb::ChangeStandbysRequest::ENABLE ? metaserver->address().host : name);
   const auto changed = metaserver->Call<pb::ChangeStandbysResponse>(pb::CHANGE_STANDBYS, request);
   if (changed) return {};

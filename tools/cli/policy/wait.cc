@@ -71,8 +71,8 @@ Result<pb::CheckPolicyResponse> PolicyCommand::Look(uint64_t run, std::string* d
   *check.mutable_policy() = state.policy();
   TRY_ASSIGN(found, Walk(check));
   pb::PolicyOverview& left = *found.mutable_overview();
-  // `marking` means that a job is still assigning a policy to files. This command's job has finished that, so don't
-  // wait for other jobs.
+  // `marking` means that some background job is still assigning a policy to files. This command's own job has finished,
+  // so clear the flag, to avoid waiting for other commands' jobs.
   left.clear_marking();
   *doing =
       fmt::format("{} in {} to convert or move", FormatSize(left.left_bytes()), Count(left.left_chunks(), "chunk"));
@@ -84,8 +84,10 @@ int PolicyCommand::Wait(PolicyReport report, uint64_t run) {
   const auto clock = std::chrono::steady_clock::now;
   const SteadyTime begun = clock();
   SteadyTime answered = begun, told = begun;
-  SteadyTime lost{};  // when the metaserver first failed to answer
-  Duration stood{};   // time for which all chunks have been blocked since the last progress
+  SteadyTime lost{};  // when the current run of failed requests to the metaserver began
+  // Time during which no remaining chunk could be converted or moved. Reset when the number of remaining chunks
+  // changes.
+  Duration stood{};
   pb::PolicyOverview left;
   if (!command_.json()) command_.Answer({}, std::exchange(report.text, ""));
   ProgressLine progress(!command_.json());

@@ -53,13 +53,13 @@ struct ServerWishes {
 // their creation. Defined in directories.cc.
 Outcome PlanDirectories(Plan& plan, const std::string& server, const std::vector<std::string>& wanted,
                         SettingsFile* file);
-// Refuses a mount point at or above a data directory.
+// Refuses a mount point at or above a server's data directory, which the mount would hide.
 Outcome CheckHidesNoData(const Plan& plan, const std::string& mountpoint);
 // Returns the absolute paths of the data directories in `file`, without any ":capacity=" suffix.
 std::vector<std::string> DirectoriesIn(const SettingsFile& file);
-// Guard against a key that arrives late on standard input (Plan::key_may_come): both fail if anything other than the
-// installed key arrives. AwaitLateKey waits 15 s or more, but only if the plan adds data directories. CheckLateKey
-// waits up to `timeout`. Defined in late_key.cc.
+// AwaitLateKey and CheckLateKey handle a cluster key that arrives late on standard input (Plan::key_may_come). Both
+// fail if what arrives is not the key already installed. AwaitLateKey waits 15 s or more, but only if the plan adds
+// data directories. CheckLateKey waits up to `timeout`. Defined in late_key.cc.
 Outcome AwaitLateKey(Plan& plan);
 Outcome CheckLateKey(Plan& plan, Duration timeout = {});
 // Returns the advice to print when `shoal setup` is given the key of another cluster. It recommends leaving this
@@ -72,9 +72,9 @@ inline constexpr const char *kSsdSettings = "chunkserver-ssd", *kSsdUnit = "shoa
 struct ServerLabels {
   std::string name, rack, storage_class;
 };
-// Completes the settings of the machine's main chunkserver (`first`) and of its SSD chunkserver (`ssd`). `labels` are
-// those of the main one. `metadata` is the metaserver's data directory, or empty if no metaserver may run on this
-// machine.
+// Completes the settings of the machine's main chunkserver (`first`) and of its SSD chunkserver (`ssd`). `labels` holds
+// the main chunkserver's name, rack and storage class. `metadata` is the metaserver's data directory, or empty if no
+// metaserver may run on this machine.
 Outcome PlanSsd(Plan& plan, const ServerWishes& wishes, const ServerLabels& labels, const std::string& metadata,
                 SettingsFile* first, SettingsFile* ssd);
 // Warns if one chunkserver would have both spinning and solid-state disks.

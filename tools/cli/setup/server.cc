@@ -43,9 +43,9 @@ struct Sight {
     }
     return hosts;
   }
-  // Returns whether this machine should run a metaserver. Before standbys are enabled, it must be one of the first
-  // three machines that joined. Afterwards, there must be fewer than three metaservers, or one with this machine's name
-  // or address.
+  // Returns whether this machine should run a metaserver. If standby metaservers are not enabled yet, it should if it
+  // is among the first three machines that joined. If they are, it should if there are fewer than three metaservers, or
+  // if one of them already has this machine's name or address.
   bool HasRoom() const {
     const auto& members = overview.standbys().members();
     const std::vector<std::string> machines = Machines();
@@ -127,8 +127,8 @@ Outcome AwaitChunkserver(Plan& plan, const SettingsFile& file, const std::string
   return {};
 }
 
-// Sets the chunkserver's storage class through the metaserver, unless it has one. A chunkserver that was already
-// running has not read the class that was just added to its settings file.
+// Asks the metaserver to set the chunkserver's storage class to the one in `file`, unless the server already has a
+// class. This is needed if the chunkserver was already running when the class was added to its settings file.
 Outcome LabelChunkserver(Plan& plan, const SettingsFile& file) {
   TRY_ASSIGN(const Sight sight, LookAround(plan));
   const pb::ServerStatus* server = LiveServerNamed(sight, NameIn(file));
@@ -165,8 +165,8 @@ std::vector<std::string> WithoutMetaserver(const Plan& plan, const Sight& sight)
   for (const ProgressTimeout timeout(5s); !hosts.empty() && !timeout.over(); std::this_thread::sleep_for(200ms)) {
     std::erase_if(hosts, [&plan](const std::string& host) {
       const auto answer = AskOne(plan.cluster, "setup", {host, plan.key.meta.front().port});
-      // Standbys are not enabled yet, so a metaserver that already lists members is left over from before a restore.
-      // Its host still counts as lacking a metaserver.
+      // Drop the hosts whose metaserver is running or waiting to join. Standbys are not enabled yet, so a metaserver
+      // that already has a member list is left over from before a metadata restore, and does not count.
       return answer ? answer->status.members().empty() : answer.error().code == ErrorName(ErrorCode::kNotReady);
     });
   }
@@ -263,8 +263,8 @@ Outcome PlanStandby(Plan& plan, const Sight& sight, const std::vector<std::strin
   });
   for (const Plan::Step& step : own.steps)
     plan.Add("  " + step.text, [run = step.run, wanted] { return *wanted ? run() : Outcome(); });
-  // Add this machine's address to its key file, so that the file still leads to the cluster when the first machine is
-  // gone.
+  // Add this machine to the metaserver addresses in its key file, so that programs here can still reach the cluster if
+  // the first metaserver's machine is gone.
   const Address here{sight.own_host, others.front().port};
   if (std::ranges::count(plan.key.meta, here) == 0) plan.key.meta.push_back(here);
   return {};
@@ -289,8 +289,8 @@ Outcome PlanServer(Plan& plan, const ServerWishes& wishes) {
   const bool has_ssd = !wishes.ssd.empty() || !ssd.Value("data").empty();
   if (has_ssd) {
     const bool may_have_metadata = wishes.founds || has_metadata || !wishes.no_standby;
-    // Ask the cluster for the chunkserver's labels only with --ssd. Otherwise they are not needed, and the cluster may
-    // be down until this command has started it.
+    // Ask the cluster for the chunkserver's rack and storage class only if --ssd was given. Otherwise they are not
+    // needed, and the cluster may be down until this command has started it.
     const bool asks = !wishes.ssd.empty() && (!wishes.founds || has_metadata);
     TRY(PlanSsd(plan, wishes, LabelsOf(plan, chunkserver, asks), may_have_metadata ? metadata : "", &chunkserver,
                 &ssd));

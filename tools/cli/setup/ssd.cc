@@ -15,7 +15,7 @@ namespace shoal::cli::setup {
 namespace {
 
 constexpr uint16_t kSsdPort = kChunkPort + 2;  // kChunkPort + 1 is the first chunkserver's HTTP port
-// An SSD that also holds the metadata leaves 1/kMetadataShare of its size for it.
+// If an SSD also holds the metaserver's data, its chunkserver leaves 1/kMetadataShare of the SSD's size for that data.
 constexpr uint64_t kMetadataShare = 5;
 
 // Returns the size and device of the file system that holds `path`, or that will hold it once it is created.
@@ -117,13 +117,13 @@ Outcome PlanSsd(Plan& plan, const ServerWishes& wishes, const ServerLabels& labe
     return Refusal(fmt::format("the chunkserver {} is in the class {} already", labels.name, cold),
                    "give it another class, or add the directory to it: shoal setup DIR");
   AddUnlessSet(ssd, "name", labels.name + "-ssd");
-  // Like the main chunkserver, the SSD chunkserver by default listens only on loopback if the key file names no
-  // metaserver.
+  // A key file without metaserver addresses means a cluster of one machine. The SSD chunkserver then listens only on
+  // loopback by default, as the main chunkserver does.
   const std::string usual = plan.key.meta.empty() ? "127.0.0.1" : "[::]";
   AddUnlessSet(ssd, "listen", WithSsdPort(first->Value("listen").empty() ? usual : first->Value("listen")));
   AddUnlessSet(ssd, "rack", labels.rack);
-  // Copy `host` and `key` from the main chunkserver if it sets them. Without `host`, the cluster still treats servers
-  // that run on one kernel as one machine.
+  // Copy the `host` and `key` settings from the main chunkserver, if it has them. If `host` is unset, the cluster still
+  // sees that both servers are on one machine, because they run on the same kernel.
   for (const char* key : {"host", "key"}) AddUnlessSet(ssd, key, first->Value(key));
   for (const std::string key : {"meta", "plain", "advertise"}) {
     if (!ssd->Value(key).empty()) continue;
