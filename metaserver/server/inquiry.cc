@@ -16,7 +16,7 @@ namespace {
 
 constexpr Duration kNeighbourTime = 2s, kWitnessTime = 500ms;
 constexpr size_t kMaxVisitors = 4096, kMaxClientVisitors = 64;
-// The error with which this process refuses its own connections. That is how it recognizes an address as its own.
+// The error with which this process refuses a connection from itself. Receiving it shows that the address is its own.
 constexpr ErrorCode kOwnDoor = ErrorCode::kExists;
 
 // The state of one call of Inquire. Runs on the event loop.

@@ -21,9 +21,9 @@ struct Mark {
   bool operator==(const Mark&) const = default;
 };
 
-// Returns the default directory for mark files: that of the key file, which exists whenever a metaserver starts. If
-// that is under /etc or not writable, prefers the package's /var/lib/shoal-marks. If neither is writable, returns
-// ~/.local/state/shoal.
+// Returns the default directory for mark files. That is normally the key file's directory, which exists whenever a
+// metaserver starts. If it is under /etc or not writable, /var/lib/shoal-marks is preferred. If neither is writable,
+// returns ~/.local/state/shoal.
 std::string UsualMarkDirectory(const std::string& key_file);
 
 std::string MarkPath(const MetaServerOptions& options);

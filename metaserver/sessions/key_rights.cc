@@ -29,8 +29,8 @@ bool IsTopOfSnapshot(const View& view, InodeId id) {
 }
 
 // Checks access to `id`, the top directory of the snapshot that `view` reads. A snapshot is entered through the live
-// directory, so the caller must be able to search the live path, and pass the permissions that the directories above
-// had when the snapshot was taken (its gates).
+// directory, so the caller needs search permission on the live path. It also needs that permission on the directories
+// above as they were when the snapshot was taken, which the snapshot stores as its `gates`.
 Status CheckLiveSearch(View& view, const pb::Caller& caller, InodeId id) {
   const uint64_t snapshot = view.snapshot();
   TRY(view.ReadAt(0));
@@ -66,7 +66,8 @@ Status CheckPath(View& view, const pb::Caller& caller, InodeId id, Searcher sear
   if (IsTopFor(caller, id)) return {};
   if (IsTopOfSnapshot(view, id)) return CheckLiveSearch(view, caller, id);
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  if (!inode || !inode->parent()) return {};  // deleted, or its parent is not recorded (parents.h)
+  // Allow access if the inode is deleted, or if its parent directory is not recorded (parents.h).
+  if (!inode || !inode->parent()) return {};
   Status way = CheckSearch(view, caller, InodeId(inode->parent()), searcher);
   for (int i = 0; !way && !view.abandoned() && i < inode->other_parents_size(); ++i)
     way = CheckSearch(view, caller, InodeId(inode->other_parents(i)), searcher);

@@ -5,7 +5,7 @@
 
 namespace shoal {
 namespace {
-// Shelves 0 to 63 index exclusive locks by log2 of their length; the rest, shared locks.
+// A lock's shelf (size class) is the log2 of its length, plus this offset if the lock is shared.
 constexpr int kFirstSharedShelf = 64;
 }  // namespace
 

@@ -45,8 +45,8 @@ class LockSet {
   const ByOwner& all() const { return by_owner_; }
 
  private:
-  // The key of a lock in by_place_. A shelf groups locks of the same mode and of lengths within the same power of two,
-  // which bounds how far before an offset an overlapping lock can start.
+  // The key of a lock in by_place_. `shelf` is a size class: it groups locks with the same mode and the same log2 of
+  // their length. Within a class, a search knows how far before an offset an overlapping lock can start.
   struct Place {
     int shelf = 0;
     uint64_t start = 0;

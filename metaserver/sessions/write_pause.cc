@@ -22,7 +22,7 @@ constexpr Duration kBetweenJudgements = 10ms;
 // The most write grants that unpaused writers may keep during a snapshot, as each adds a record to its batch. Beyond
 // that, all clients are paused.
 const size_t kMaxKeptGrants = TestCap<size_t>(4096);
-// A client with at most this many open files and buffering leases is examined first, to see whether it must pause at
+// A client with at most this many open files and exclusive leases is examined first, to see whether it must pause at
 // all.
 const size_t kFewToExamine = TestCap<size_t>(64);
 // The most open files, over all clients, that are examined to avoid pausing their clients. Limited because the

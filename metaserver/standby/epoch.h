@@ -1,5 +1,5 @@
-// Epochs. `standby enable` and `standby force` each found a new etcd cluster for the metaservers, which begins an
-// epoch.
+// Epochs number the metaservers' etcd clusters. `standby enable` and `standby force` each create a new etcd cluster,
+// and so begin a new epoch.
 #pragma once
 
 #include <algorithm>

@@ -39,7 +39,7 @@ class EtcdDirectory {
 
   enum class State {
     kNone,     // no etcd is configured, or its data is gone
-    kOrdered,  // a new configuration is written, and shoal-etcd has not picked it up
+    kOrdered,  // a new configuration is written, but the shoal-etcd supervisor has not installed it yet
     kNew,      // etcd is configured, and may start without data
     kStarted,  // etcd is configured, and has data
   };
@@ -58,7 +58,8 @@ class EtcdDirectory {
   static constexpr const char* kDataName = "data";
   static bool IsOurs(const std::string& name);  // whether an entry of this name belongs in the directory
   std::string PidPath() const { return path_ + "/shoal-etcd.pid"; }
-  // Deletes the old data and installs the new configuration (from kOrdered to kNew). Requires that no etcd is running.
+  // Deletes etcd's old data and installs the configuration that Order has written, which changes the state from
+  // kOrdered to kNew. Requires that no etcd is running.
   Status TakeOrder() const;
   // Deletes the socket files that a killed etcd has left, as a new one could not listen there. Requires that none is
   // running.

@@ -17,7 +17,7 @@ namespace shoal::meta::standby {
 class EtcdRelay {
  public:
   EtcdRelay(EventLoop& loop, RpcContext& context, EtcdDirectory directory, Member self);
-  ~EtcdRelay();  // after Stop
+  ~EtcdRelay();  // requires that Stop has finished
   Task<void> Stop();
 
   // Makes the relay listen on Unix sockets for exactly these members (except itself), re-creating any that were
@@ -31,7 +31,7 @@ class EtcdRelay {
 
  private:
   struct Pipe;     // a connected socket
-  struct Gateway;  // to one other member
+  struct Gateway;  // the listening sockets and the connection that lead to one other member
   using PipePtr = std::shared_ptr<Pipe>;
 
   PipePtr NewPipe();

@@ -96,8 +96,8 @@ Status LogFile::SetAside(Files& files, const std::string& dir) {
 
 Status LogFile::Load() {
   TRY_ASSIGN(std::vector<uint64_t> numbers, LogNumbers(files_, dir_));
-  // A power cut may bring back a deleted file while a later one stays deleted. So delete all files before the last gap
-  // in the numbers.
+  // Old log files are deleted without a sync in between, so a power cut may bring one back while a later one stays
+  // deleted. Delete such leftovers: all files before the last gap in the numbers.
   for (size_t i = numbers.size(); i-- > 1;) {
     if (numbers[i - 1] + 1 == numbers[i]) continue;
     for (size_t old = 0; old < i; ++old) {

@@ -62,7 +62,7 @@ class LogFile {
   const uint64_t max_;
   GroupLog found_;
   bool damaged_ = false;
-  std::deque<Part> parts_;  // the last one is being appended to
+  std::deque<Part> parts_;  // the log files, oldest first; appends go to the last
   uint64_t size_ = 0;       // bytes in the last file
   uint64_t chain_ = 0;      // checksum of the last file's last record; seeds the next one
 

@@ -190,8 +190,8 @@ void Node::Upkeep() {
   TrimLog();
 }
 
-// Discards old log entries. Keeps standby_log_bytes for members that are away for a while, and up to kLogForLaggards
-// times as much for a member that is catching up.
+// Discards old log entries. Keeps the last standby_log_bytes bytes, so that a member that is briefly down can catch up
+// from the log. Keeps up to kLogForLaggards times as much while a running member still needs it.
 void Node::TrimLog() {
   const GroupLog& log = protocol_->log();
   Position through = log.BeforeLast(options_.standby_log_bytes);

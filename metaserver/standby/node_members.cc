@@ -215,7 +215,7 @@ Task<void> Node::Leave() {
   if (successor != 0) HandOverTo(successor);
   protocol_->Leave(BootNow());
   Settle();
-  // Wait until this member has left the in-sync set, because etcd may need its vote to record that.
+  // Keep running until this member has left the in-sync set, because etcd may need this machine's vote to record that.
   const SteadyTime until = Now() + kLeaveTime;
   while (waited_for && !halted_ && record_.in_sync.contains(self_) && !IsOneOfLastTwo(record_, self_) && Now() < until)
     co_await ticked_.Wait();

@@ -30,8 +30,8 @@ class Peers {
   ~Peers();  // requires that Stop has finished
   Task<void> Stop();
 
-  // Sets the newest version of etcd's record of members. Those become the peers, at the addresses in `contacts`. A
-  // former peer that is not in the record is told that it was removed.
+  // Takes the newest version of etcd's record of members, and makes those members the peers, at the addresses in
+  // `contacts`. A former peer that is not in the record is told that it was removed.
   void Update(const Record& record, const std::map<Member, Contact>& contacts);
   // Returns the status that this member reports to the others.
   pb::MemberCondition& condition() { return condition_; }

@@ -62,8 +62,7 @@ enum class Rule {
   // What a member acknowledged before its process was restarted does not count, as a power cut may have erased it.
   kThisRun,
   // Restricts takeovers by a member that may have lost log entries that it had acknowledged. Each other in-sync member
-  // must either have been silent for Settings::timeout, or also suspect such a loss and have no longer a log than this
-  // member has.
+  // must either have been silent for Settings::timeout, or suspect such a loss too and not have a longer log.
   kDoubt,
   // A member joins the in-sync set only when it has all committed log entries.
   kHasAll,

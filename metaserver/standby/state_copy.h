@@ -42,7 +42,8 @@ class StateCopy {
   // position. A failure is reported after a delay, since the caller retries at once.
   void Begin(const Address& primary, std::function<void(Result<Position>)> done);
   void Cancel();
-  // Returns the bytes of the current copy plus one, or 0 if no copy is under way.
+  // Returns 0 if no copy is under way. Otherwise returns the bytes copied so far plus one, so that the result is never
+  // 0.
   uint64_t copied_bytes() const { return job_ ? job_->bytes + 1 : 0; }
 
  private:

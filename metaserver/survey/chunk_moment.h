@@ -28,9 +28,9 @@ const pb::ChunkRecord& ChunkAfter(const RecordChange& change);
 class ChunkMoments final : public RecordWatcher {
  public:
   ChunkMoments(Commit& commit, WalkThread& thread) : commit_(commit), thread_(thread) {}
-  // Waits until LevelDB has all changes so far, then calls `take_snapshot` on the scan thread. Chunks that change
-  // meanwhile get their old record saved in `former`, so the snapshot overlaid with `former` shows the state when Take
-  // was awaited. Fails if a commit fails, unless the error is kReadOnly.
+  // Captures the chunk records as they are now. Waits until LevelDB has all changes so far, then calls `take_snapshot`
+  // on the scan thread. If a chunk changes meanwhile, its old record is saved in `former`, and overrides the
+  // snapshot's. Fails if a commit fails, unless the error is kReadOnly.
   Task<Status> Take(FormerChunks* former, FunctionRef<void(leveldb::DB*)> take_snapshot);
   void Changed(const RecordChange& change) override;
   WalkThread& thread() const { return thread_; }

@@ -27,7 +27,7 @@ class OwnerWatch {
  private:
   Store& store_;
   const AreaTable& areas_;
-  std::map<uint64_t, std::vector<pb::OwnerUsage>> notable_;  // by quota
+  std::map<uint64_t, std::vector<pb::OwnerUsage>> notable_;  // the users and groups to show, by quota
   SteadyTime next_{};
 };
 

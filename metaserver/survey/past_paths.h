@@ -31,7 +31,7 @@ class PastPaths {
   Status ReadNames(uint64_t snapshot, InodeId directory, Names* names);
 
   const DbReader reader_;
-  std::map<std::pair<uint64_t, InodeId>, Names> names_;  // by snapshot and directory
+  std::map<std::pair<uint64_t, InodeId>, Names> names_;  // cached entry names, by snapshot and directory
   size_t buckets_read_ = 0;
 };
 

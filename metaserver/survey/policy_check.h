@@ -29,7 +29,7 @@ class PolicyVisitor final : public WalkVisitor {
   PolicyContext context_;
   PolicyTally tally_;
   pb::CheckPolicyResponse sums_;
-  // State of the file being visited. `held_`: it exists only in the trash or in a snapshot.
+  // These describe the file being visited. `held_` is true if it exists only in the trash or in a snapshot.
   bool held_ = false;
   uint64_t size_ = 0;
   uint32_t policy_ = 0;

@@ -5,10 +5,12 @@
 namespace shoal::meta {
 namespace {
 
-// A server's impairment (it runs, but others can't use it) is shown only if its last heartbeat is newer than this.
+// A report that a server runs but is unusable ("impaired") is shown only if the server's last heartbeat is newer than
+// this.
 constexpr Duration kImpairmentShown = 15s;
-const size_t kDisksListed = TestCap<size_t>(200, 6);       // up to this many disks in the cluster, all are listed
-const size_t kTroubledDisksListed = TestCap<size_t>(200);  // limit for each kind of disk problem
+const size_t kDisksListed = TestCap<size_t>(200, 6);  // If the cluster has at most this many disks, all are listed.
+// Otherwise, at most this many disks are listed for each kind of problem.
+const size_t kTroubledDisksListed = TestCap<size_t>(200);
 const size_t kDisksInPage = TestCap<size_t>(2000);
 const size_t kSessionsListed = TestCap<size_t>(50, 4);
 

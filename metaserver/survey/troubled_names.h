@@ -29,7 +29,7 @@ class TroubledNames : ChunkContext {
   const std::function<void()> on_found_;
   std::map<uint64_t, std::string> names_;  // path by inode number; "" if not found yet
   bool finding_ = false;
-  bool new_names_ = false;  // some of names_ were never searched for
+  bool new_names_ = false;  // names_ has inodes whose paths have not been searched for yet
   SteadyTime next_find_{};
 };
 
