@@ -14,10 +14,10 @@ namespace {
 
 constexpr size_t kPathBytesInPage = 1 << 20;
 
-// The old or the new location of a changed name, as the reader may see it.
+// The old or the new path of a changed name, limited to what the feed's reader is allowed to see.
 struct End {
   enum Where { kElsewhere, kHidden, kAbove, kInside };
-  Where where = kElsewhere;  // relative to the requested path
+  Where where = kElsewhere;  // where the name lies relative to the path that the reader asked for
   std::optional<std::string> path{};
 };
 

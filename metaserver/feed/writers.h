@@ -49,7 +49,8 @@ class FeedWriters final : RecordWatcher {
   Background& background_;
   const Namespace& ns_;
   const HandIn& hand_in_;
-  std::map<Open, std::map<uint32_t, pb::FeedActor>> writers_;  // the inner map is keyed by uid
+  // For each open file, the users who have written to it, by uid.
+  std::map<Open, std::map<uint32_t, pb::FeedActor>> writers_;
   std::vector<Open> unsure_;  // Files that Tick must check, because their session may no longer have them open.
   std::set<Open> closed_;     // closed files that have no CLOSED record in the change feed yet
   std::vector<Open> failed_;  // closes that could not be recorded; retried at `retry_`

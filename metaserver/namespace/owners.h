@@ -21,7 +21,8 @@ struct Account {
     return {key.number(0), static_cast<pb::OwnerKind>(key.number(1)), static_cast<uint32_t>(key.number(2))};
   }
   bool is_owner() const { return kind != pb::NO_OWNER; }
-  Key key() const { return {KeyKind::kOwner, quota, static_cast<uint64_t>(kind), owner}; }  // requires is_owner
+  // Returns the key of the account's OwnerRecord. Requires is_owner().
+  Key key() const { return {KeyKind::kOwner, quota, static_cast<uint64_t>(kind), owner}; }
   auto operator<=>(const Account&) const = default;
 };
 

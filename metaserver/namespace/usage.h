@@ -51,7 +51,7 @@ Status CheckCounted(View& view, InodeId file, InodeId from, InodeId to);
 struct UsageChange {
   Account account;
   Usage usage;
-  bool unlinks = false;  // A file lost a name, and is now charged here through another hard link.
+  bool unlinks = false;  // A file lost one hard link, and is now charged to this account because of another link.
   bool orphans = false;  // a file lost its last name, but is charged until it is closed
   bool chowns = false;   // a file is now charged to this user or group after a chown
 };

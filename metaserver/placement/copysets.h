@@ -19,7 +19,7 @@ class Copysets {
  public:
   using Index = uint16_t;  // a server's position in the constructor's list
   using Fits = std::function<bool(Index)>;
-  static constexpr size_t kMostServers = UINT16_MAX;  // servers beyond this number get no replicas
+  static constexpr size_t kMostServers = UINT16_MAX;  // servers beyond this number are never chosen
 
   Copysets() = default;
   // Builds the rings. `servers` is all servers of the cluster, live or not, in any order.

@@ -26,7 +26,7 @@ struct PartSite {
 struct PartRules {
   Shape shape;
   std::string_view storage_class{};  // empty: any
-  bool less_safe = false;            // the limit of parts per rack applies only if it can be met
+  bool less_safe = false;            // allows exceeding the limit of parts per rack if it can't be met
 };
 
 // How many of a chunk's parts exceed the limits per machine and per rack.
@@ -61,9 +61,9 @@ class PartSites {
   // Returns how far a chunk with parts on `holders` exceeds the limits per machine and rack. The result converts to
   // false if it keeps them.
   PartExcess ExcessOf(std::span<const ServerId> holders, const PartRules& rules) const;
-  // Returns `rules` with `less_safe` (permission to exceed the limit of parts per rack) cleared if the parts on
-  // `holders` keep that limit, so that no move breaks it. Only a conversion may break it, since it knows who shares the
-  // chunk.
+  // Returns the rules for moving a part of a chunk whose parts are on `holders`. If those parts are within the limit
+  // per rack, clears `less_safe`, so that no move exceeds the limit. Only a conversion may exceed it, because it checks
+  // whether a clone or snapshot shares the chunk.
   PartRules RulesForMoves(std::span<const ServerId> holders, PartRules rules) const;
 
   // Chooses servers for all k+m parts among the `candidates` of the right class with room for `part_bytes`. Returns
@@ -90,7 +90,8 @@ class PartSites {
   using SiteMap = std::map<ServerId, PartSite>;
   using MachineCounts = std::map<std::string, std::map<std::string, uint32_t>, std::less<>>;
   std::shared_ptr<const SiteMap> sites_;
-  std::shared_ptr<const MachineCounts> machines_;  // by class ("": all) and rack
+  // Number of usable machines, by storage class ("" for all classes) and then by rack.
+  std::shared_ptr<const MachineCounts> machines_;
   size_t racks_ = 0;
 };
 

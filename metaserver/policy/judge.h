@@ -23,12 +23,13 @@ struct Verdict {
   bool urgent = false;     // the conversion restores safety, or an operator has asked for it
   bool leaving = false;    // A part is on a server that is being drained, was replaced, or has been unusable for long.
   bool less_safe = false;  // the new parts can't be spread to survive the loss of a rack
-  Shape shape, next;       // the k+m code now, and after the conversion; empty for replicas
-  uint32_t copies = 0;     // how many replicas a conversion from parts to replicas makes
-  uint64_t bytes = 0;      // the amount of data in the chunk
-  int64_t saved = 0;       // disk bytes that the present erasure code saves compared with replicas
-  uint64_t traffic = 0;    // bytes that the conversion or move transfers
-  uint64_t load = 0;       // `traffic` divided by the number of servers in the target class
+  // The chunk's erasure code (k+m) now, and after the conversion. An empty Shape stands for replicas.
+  Shape shape, next;
+  uint32_t copies = 0;   // how many replicas a conversion from parts to replicas makes
+  uint64_t bytes = 0;    // the amount of data in the chunk
+  int64_t saved = 0;     // disk bytes that the present erasure code saves compared with replicas
+  uint64_t traffic = 0;  // bytes that the conversion or move transfers
+  uint64_t load = 0;     // bytes per server: `traffic` spread over the target storage class
 };
 
 // The facts about a chunk that JudgeChunk needs besides the chunk's record.
@@ -41,10 +42,10 @@ struct ChunkFacts {
 
 // Returns what `policy` wants done with `chunk`, which must have been written.
 //
-// Converting an erasure-coded chunk back to replicas can double its space. So if too few machines are left for its
-// code, the chunk is converted only once its own parts lack a machine, and not merely because an operator is
-// relabelling racks or classes one server at a time. To save space too, a coded chunk without a policy, as after a
-// restore, keeps its code.
+// Converting an erasure-coded chunk back to replicas can double its space, so that is avoided in two cases:
+// - Too few machines seem to be left for its code, but its own parts are still on separate, usable machines. That
+//   happens while an operator relabels racks or classes one server at a time.
+// - The chunk has no policy, as after a metadata restore. It then keeps its code.
 Verdict JudgeChunk(const Fleet& fleet, const pb::PolicyRecord& policy, const pb::ChunkRecord& chunk, ChunkFacts facts);
 
 // Returns the amount of data in the chunk. `file_size` (0 if unknown) is used only for chunks written by older

@@ -64,13 +64,17 @@ class PolicyRunner : ChunkContext {
 
   std::shared_ptr<PolicyBacklog> backlog_ = std::make_shared<PolicyBacklog>();
   Fleet fleet_;
-  RetryStates retries_;  // bounded: chunks that do not fit are tried once in each sweep
-  // Why the last chunk that did not fit in retries_ has to wait. Cleared when a conversion succeeds.
+  // The retry delays of chunks that could not be converted. Its size is limited; a chunk without an entry is tried
+  // again in every scan of the chunks.
+  RetryStates retries_;
+  // The latest reason why a chunk had to wait while retries_ was full, kept for the status report. Cleared when a
+  // conversion succeeds.
   std::optional<WaitReason> overflow_;
   bool starting_ = false;
   SteadyTime ticked_{};
   std::string last_error_;
-  double worked_seconds_ = 0, worked_load_ = 0;  // recent time spent converting, and the work done in it
+  // For measuring the speed: recent seconds spent converting, and the bytes per server converted in them.
+  double worked_seconds_ = 0, worked_load_ = 0;
 };
 
 }  // namespace shoal::meta

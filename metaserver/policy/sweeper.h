@@ -64,18 +64,21 @@ class PolicySweeper : ChunkContext {
   PolicyRunner& runner_;
 
   leveldb::DB* const db_;
-  std::unique_ptr<WalkThread> thread_;    // created for the first sweep
+  std::unique_ptr<WalkThread> thread_;    // runs the scans of the chunks; created on first use
   std::optional<PolicyContext> context_;  // the policies and servers as of the last scan of the chunks
-  ChunkId cursor_;                        // the first chunk to convert that the runner has not been given yet
-  uint64_t converted_ = 0;                // chunks converted by the time that the last batch of work was read
+  ChunkId cursor_;                        // the chunk id at which the next scan starts to queue conversions
+  // PolicyBacklog::converted when the last batch of chunks to convert was read. Shows whether that batch made progress.
+  uint64_t converted_ = 0;
   bool sweeping_ = false, reading_on_ = false, asked_ = true;
-  bool anew_ = true;  // no scan of the chunks has begun since StartOver
-  // How many requests to change files' storage settings had been applied to the chunk records
-  // (CopiesSetter::marked_runs): at the last tick, and at the start of the last finished scan of the chunks.
+  bool anew_ = true;  // no scan has begun since policies or servers changed (StartOver)
+  // Two readings of CopiesSetter::marked_runs, which counts the changes of files' storage settings that have reached
+  // the chunk records. `marked_runs_` is from the last tick, `counted_runs_` from the start of the last finished scan
+  // of the chunks.
   uint64_t marked_runs_ = 0, counted_runs_ = 0;
   uint64_t sweeps_ = 0;
   SteadyTime began_{}, ended_{};  // when the last scan of the chunks began and ended
-  // When the balancer was last asked to move chunks, and when its moves were last seen not to be stalled.
+  // `told_`: when the balancer was last asked to move chunks. `moved_`: when those moves last made progress or had a
+  // known reason to wait; used to detect a stall.
   SteadyTime told_{}, moved_{};
   SteadyTime looked_{}, hurried_{};
   // Hot storage classes that are too full but have nothing to evict, and since when.

@@ -42,7 +42,8 @@ struct MemberFacts {
   // false if `verified` is set.
   bool exists = true;
   bool suspect = false;
-  bool torn = false;  // has half-written blocks; if set, `suspect` is false
+  // Some blocks fail their checksums, and may be either half-written or corrupt. If set, `suspect` is false.
+  bool torn = false;
   bool in_doubt = false;
   bool rebooted = false;
   bool damaged = false;
@@ -86,7 +87,7 @@ struct RollCall {
   // whether the block is corrupt or merely half-written.
   bool await_others = false;
   // If a block of the source replica fails its checksum, treat it as corrupt instead of accepting it as half-written.
-  // Set when no other replica is left to compare with, and the source's machine has not rebooted.
+  // Set only if no other replica is left to compare with, and the source's machine has not rebooted.
   bool refuse_torn = false;
 };
 

@@ -54,10 +54,10 @@ class Chunkservers {
   // Lets all servers that were suspended only for being slow serve again for a while. Call it when some chunks are
   // unavailable.
   void NeedSlowServers();
-  // Returns whether the chunk has a replica on an impaired (slow or unreachable) server, which a recovery should try to
-  // exclude before the chunk is written. Returns true only once per chunk. A recovery excludes a live server only if
-  // min-copies others remain. So if fewer remain, this also gets the impaired server suspended briefly, unless it is
-  // merely slow.
+  // Returns whether the caller should start a recovery to exclude the chunk's replica on an impaired (slow or
+  // unreachable) server before the chunk is written. Returns true only once per chunk. If excluding it would leave too
+  // few replicas for a write, a recovery would keep it as long as its server is live. In that case this also suspends
+  // the server briefly, unless it is merely slow.
   bool ClaimImpairedChain(ChunkId chunk, const pb::ChunkRecord& record);
   // Waits until network probes have shown each live server to be either reachable or impaired (too slow or
   // unreachable), for at most a few seconds.
@@ -65,7 +65,7 @@ class Chunkservers {
   // Adds to `addresses` the addresses of the servers that are suspended for being too slow or unreachable, or for a
   // hung disk.
   void FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* addresses) const;
-  // Returns false only if no server is suspended, too slow or unreachable. ProbeWatch keeps this current.
+  // Returns true if some server may be suspended, too slow or unreachable. ProbeWatch keeps this current.
   bool any_impaired() const { return any_impaired_; }
   void SetAnyImpaired(bool any);
   // Returns whether an operator has put the server in maintenance, during which its absence doesn't cause its chunks to

@@ -47,7 +47,7 @@ class OrderBatches {
     Line(EventLoop& loop, std::shared_ptr<Connection> to) : connection(std::move(to)), woken(loop) {}
     std::shared_ptr<Connection> connection;
     std::deque<Order*> waiting;
-    std::map<uint64_t, Order*> sent;  // by id
+    std::map<uint64_t, Order*> sent;  // requests that await a response, by id
     bool hurried = false;
     WaitList woken;
   };

@@ -15,9 +15,10 @@ bool HasRoomForNew(const ServerEntry& entry) { return entry.sums.most_room > ent
 
 }  // namespace
 
-// A server stores each byte at most once, so the data fits if `min_copies` servers can each hold all of it. For a
-// second test, set aside the `min_copies` - 1 servers with the most room: the data also fits if the rest together can
-// hold kMostCopies copies of it, because then one of them never fills up.
+// The data is sure to fit in either of two cases:
+// - `min_copies` servers can each hold all of it, since no server stores a byte twice.
+// - Apart from the `min_copies` - 1 servers with the most room, the rest together can hold kMostCopies copies of it.
+//   Then at least one of the rest never fills up.
 bool IsRoomSure(std::vector<uint64_t> rooms, uint32_t min_copies, uint64_t gathered, uint64_t unheard) {
   if (rooms.size() < min_copies) return false;
   for (uint64_t& room : rooms) room -= std::min(room, unheard);
@@ -34,7 +35,7 @@ std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers) {
   }
   const Reach& reach = chunkservers.reach();
   const Reach::BrokenLinks broken = reach.ListBroken();
-  std::set<ServerId> kept_out;  // servers that have a broken link to one that is already counted
+  std::set<ServerId> kept_out;  // servers to skip, as they can't connect to a server already in the result
   // A server with a loopback address can't exchange data with servers on other machines. To detect that without
   // checking all pairs, compare each server with three that are already in the result: the first, one on another
   // machine than the first, and one with a loopback address (`hidden`).

@@ -11,7 +11,7 @@ namespace shoal::meta {
 
 // The cluster's capacity and free space, as `df` shows them.
 struct FreeRoom {
-  uint64_t capacity = 0, bytes = 0;  // of file data
+  uint64_t capacity = 0, bytes = 0;  // total and free space, in bytes of file data
   uint64_t files = 0;                // how many more small files fit
 };
 
