@@ -66,8 +66,9 @@ class AreaTable {
   // Returns the settings of change feed `id`, or null if there is no such feed or it has ended.
   const pb::FeedSettings* SettingsOfFeed(uint64_t id) const;
 
-  // Return whether the file system has ever used a trash, and whether it has ever used clones or snapshots.
+  // Returns whether the file system has ever used a trash.
   bool uses_trash() const { return uses_trash_; }
+  // Returns whether the file system has ever used clones or snapshots.
   bool shares_chunks() const { return uses_clones_ || uses_snapshots_; }
   // Returns whether a client may run operations asynchronously, that is, report success before the metaserver has
   // answered. The arguments say what the client's version supports. Without `knows_areas` it would bypass quotas and

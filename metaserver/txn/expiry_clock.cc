@@ -19,8 +19,8 @@ int64_t ExpiryClock::UnnotedJump(Moment now) const {
   return noted_ns_ != 0 && ahead > kLeastJump.count() ? ahead : 0;
 }
 
-// Moves the cutoff back by the clock's forward jumps. Backward jumps are ignored: moving the cutoff ahead for one would
-// make everything stamped after it expire at once.
+// Computes now minus `age`, moved earlier by the length of the wall clock's forward jumps in that period. Backward
+// jumps are ignored: moving the cutoff later for them would make everything stamped after such a jump expire at once.
 int64_t ExpiryClock::Ago(std::chrono::nanoseconds age, Moment now) const {
   int64_t time_ns = now.wall_ns - age.count() - UnnotedJump(now);
   for (const pb::LifeRecord::ClockJump& jump : jumps_ | std::views::reverse) {

@@ -11,8 +11,9 @@
 
 namespace shoal::meta {
 
-// The inode numbers that appear in a request; 0 means none. A caller that uses a restricted client key must be able to
-// reach each of these inodes (Check::kReach in gate.h). `shoal top` attributes the request to `inode` and `directory`.
+// The inode numbers that appear in a request; 0 means none. If the caller uses a restricted client key, its access to
+// each of these inodes is checked (Check::kReach in gate.h). `shoal top` attributes the request to `inode` and
+// `directory`.
 struct NamedInodes {
   uint64_t inode = 0;
   uint64_t directory = 0;  // the directory in which the request looks up or changes a name

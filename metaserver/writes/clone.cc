@@ -29,7 +29,8 @@ namespace {
 constexpr size_t kClonedInOneBatch = 32;
 
 // Returns how many of the requested bytes can be cloned. Only whole chunks are shared. The source's partial last chunk
-// is included only if the target has no data after it, which the chunk's trailing zeros would replace.
+// is included only if the target has no data beyond the cloned range, since the unused rest of that chunk would replace
+// such data with zeros.
 uint64_t SharedLength(const pb::CloneRangeRequest& request, uint64_t source_size, uint64_t target_size) {
   const uint64_t rest = source_size - std::min(source_size, request.source_index() * kChunkSize);
   if (rest <= request.length() && target_size <= request.index() * kChunkSize + rest) return rest;

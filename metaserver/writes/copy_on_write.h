@@ -13,12 +13,12 @@
 namespace shoal::meta {
 
 // Copies a chunk that a clone or snapshot has used, before a file writes to it. The copy is a new chunk, made on the
-// old one's servers if they have room. It replaces the old chunk in the file durably before anybody may write it,
-// because clients could not replay that step after a power cut. Namespace thread; owner: ChunkService.
+// old chunk's servers if they have room. Nobody may write the copy until it has durably replaced the old chunk in the
+// file, because clients could not replay that step after a power cut. Namespace thread; owner: ChunkService.
 //
 // Metadata backups refer to the old chunk, so its replicas or parts are kept as long as those backups. After a metadata
-// restore, chunks from before it are also copied on write while there is room, since a newer backup may have them in a
-// snapshot.
+// restore, chunks that predate the restore are also copied on write, if there is room: a backup newer than the restored
+// one may have them in a snapshot.
 //
 // Errors: kNoSpace, kNotEnoughServers, kUnavailable; kNotReady after a failed copy, which is worth retrying.
 class CopyOnWrite : ChunkContext {

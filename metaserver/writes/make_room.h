@@ -16,9 +16,10 @@ class RoomMaker : ChunkContext {
   RoomMaker(const ChunkContext& context, Recovery& recovery, Copier& copier)
       : ChunkContext(context), recovery_(recovery), copier_(copier) {}
 
-  // Runs a recovery (which makes the replicas equal under a new version) after a write failed with `reason`. For
-  // kNoSpace, it excludes the replicas on full servers, first copying the chunk to another server if fewer than
-  // min-copies would remain. For kOverloaded, it does nothing unless a replica's server can't open files.
+  // Runs a chunk recovery (which makes the replicas equal under a new version) after a write failed with `reason`.
+  // - kNoSpace: excludes the replicas on full servers. If fewer than min-copies would remain, first copies the chunk to
+  //   another server.
+  // - kOverloaded: does nothing unless a replica's server can't open files.
   // On success the client should retry the write, and may have to ask for another recovery. Returns the errors of
   // WhyNoRoom and Recovery, or kNotReady if the copy failed.
   Task<Status> RecoverForWriter(RecoveryRequest request, ErrorCode reason);

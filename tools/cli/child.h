@@ -23,7 +23,8 @@ class ProgressTimeout {
     most_done_ = done;
     progressed_ = waited();
   }
-  // Prints "waiting for ..." if a report is due. `what` returns the rest, such as "chunkserver-2 to be ready".
+  // Prints "waiting for " and the text that `what` returns, such as "chunkserver-2 to be ready", if the next progress
+  // message is due.
   void Say(const std::function<std::string()>& what);
 
  private:

@@ -61,7 +61,8 @@ class AreaCommand {
   FsStatus ShedLeases(ChangeFeed& feed);
 
   FileSystem& fs() { return *fs_; }
-  // Sends a request about a directory with one of the engine's functions, as in Ask(&Engine::SetArea, dir, request).
+  // Sends a request about a directory through a method of the client's core (client::Engine), as in
+  // Ask(&Engine::SetArea, dir, request).
   template <typename Request, typename Response>
   FsResult<Response> Ask(Task<Result<Response>> (client::Engine::*call)(const client::Cred&, const Request&),
                          const Location& directory, Request request) {
@@ -82,8 +83,8 @@ class AreaCommand {
   std::optional<Failure> CheckSince(std::optional<FileTime> since) const;
   // Sets the text of the progress line, such as "Cloning".
   void Doing(std::string what) { doing_ = std::move(what); }
-  // Counts one processed name for the progress line; meant for callbacks. Returns false if the user has interrupted the
-  // command.
+  // Adds one to the progress line's count of processed entries; meant for per-entry callbacks. Returns false if the
+  // user has interrupted the command.
   bool Step();
   // Returns a command line to suggest to the user: "shoal VERB PATH REST", plus the options that selected this cluster.
   std::string Suggest(const std::string& verb, const Location& location, const std::string& rest = {}) const;

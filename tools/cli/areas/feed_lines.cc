@@ -85,8 +85,8 @@ class CursorFile {
  public:
   explicit CursorFile(const std::string& name) : path_(name) {}
 
-  // Returns the saved cursor, or "" if the file does not exist. An empty file is an error, since it may have lost its
-  // cursor.
+  // Returns the saved position in the change feed, or "" if the file does not exist. An empty file is an error, since
+  // its contents may have been lost.
   Result<std::string> Read() {
     if (struct stat found{}; stat(path_.c_str(), &found) == 0 && !S_ISREG(found.st_mode))
       return Fail(ErrorCode::kInvalidArgument, "that is not a regular file");

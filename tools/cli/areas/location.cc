@@ -34,8 +34,8 @@ Location InCluster(const Place& place, ClientSettings& settings) {
 
 Result<Location> UnderMount(const std::string& text, const MountedPath& local, const Options& options,
                             ClientSettings& settings) {
-  // Choose a directory whose inode number is later compared with the cluster's, to detect renames. It must be above any
-  // .snapshots, since inode numbers in snapshots differ between clients.
+  // Choose a local directory whose inode number Confirm later compares with that of the same path in the cluster, to
+  // detect renames. It must be above any .snapshots, since inode numbers in snapshots differ between clients.
   const std::string witness = local.directory.substr(0, FindSnapshotsPart(local.directory, local.mountpoint.size()));
   struct stat st;
   if (stat(witness.c_str(), &st) != 0) return Fail(ErrnoError(errno, text));

@@ -12,8 +12,8 @@ class OwnerOptions {
  public:
   // Declares the options. `verb` begins their help texts, and says what the command does to the limits, such as "Set".
   void Declare(AreaCommand& run, const std::string& verb);
-  // Returns a request for the user, group or default that the options select, or nullopt if the command is about the
-  // whole directory's quota. Call it after Parse.
+  // Returns a request to change the limits of the user or group that the options select, or the default limits for all
+  // users or groups. Returns nullopt if the command is about the whole directory's quota. Call it after Parse.
   std::expected<std::optional<pb::SetOwnerQuotaRequest>, Failure> Request() const;
 
  private:

@@ -13,7 +13,7 @@ namespace shoal::cli::bench {
 struct ProcessCounters {
   std::string name;  // for display, such as "the mount"
   bool is_metaserver = false;
-  pb::ProcessLoad load;  // has no threads if the process's counters could not be read
+  pb::ProcessLoad load;  // its list of threads is empty if the process's counters could not be read
 };
 
 // One reading of this machine's processor and network counters.

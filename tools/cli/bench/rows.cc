@@ -81,7 +81,7 @@ Result<Measured> Runner::Time(const Row& row) {
   Pace pace;
   const SteadyTime began = Now();
   const auto count = [&] { evidence.seconds = (Now() - began) / 1.0s, evidence.operations = pace.operations; };
-  // A future's destructor waits for its thread, also on an early return.
+  // A future's destructor waits for its thread, so no thread outlives this function, even on an early return.
   std::vector<std::future<Result<double>>> running;
   try {
     for (Job& job : jobs) running.push_back(std::async(std::launch::async, [&] { return RunJob(row, job, pace); }));

@@ -15,8 +15,8 @@ struct Scratch {
   // that the benchmark may use (allowed_bytes) is at least `least_bytes`.
   static std::expected<Scratch, Failure> Make(const std::string& parent, uint64_t least_bytes);
   uint64_t allowed_bytes() const { return free_bytes / kPartOfFree; }
-  // Returns true if half of the initial free space is gone. The benchmark writes at most a tenth, so this means that
-  // others write too, or that files here get more replicas than the figure of statvfs(3) assumes.
+  // Returns true if half of the initial free space is gone. The benchmark writes at most a tenth of it, so either other
+  // programs are writing too, or files here get more replicas than the free space reported by statvfs(3) assumes.
   bool SpaceRunsOut() const;
   // Removes the directory and everything in it.
   Status Remove() const;

@@ -14,9 +14,9 @@ const char* LimitName(Limit limit);
 // The utilization of one resource during a benchmark, including use by other programs.
 struct Use {
   Limit kind = Limit::kUnknown;
-  std::string name;                 // "thread net-0 of chunkserver-1"
+  std::string name;                 // for display, such as "thread net-0 of chunkserver-1"
   double busy = 0;                  // utilization; 1 means fully busy all the time
-  double at_work = 0, waiting = 0;  // for a disk: mean numbers of requests in service and queued
+  double at_work = 0, waiting = 0;  // for a disk: mean number of requests being served (at_work) and queued (waiting)
 };
 
 // The measurements of one benchmark, from which Judge finds the bottleneck.
@@ -24,7 +24,7 @@ struct Evidence {
   double seconds = 0;
   uint32_t jobs = 1;
   uint64_t operations = 0;
-  bool cached = false;    // the mount may have answered from its cache
+  bool cached = false;    // the mount may have served this benchmark from its cache, without the servers
   double round_trip = 0;  // idle round-trip time in seconds to the servers that this benchmark waits for; 0 if unknown
   std::vector<Use> uses;
   std::vector<std::string> unseen;  // sources whose counters could not be read, such as "the mount"

@@ -24,8 +24,7 @@ class Finder : public TreeVisitor {
     if (!deletes_) Visit(above, node, depth);
     return depth < query_.max_depth;
   }
-  // With -delete, visit a node on leaving it, so that a directory's contents are deleted before the directory is
-  // tested.
+  // With -delete, test and act on a directory only when the walk leaves it, so that its contents are deleted first.
   void Leave(const Node* above, const Node& node, uint64_t depth) override {
     if (deletes_) Visit(above, node, depth);
   }

@@ -70,7 +70,7 @@ std::string MountedCluster(const Node& node) {
   std::error_code failed;
   at = std::filesystem::canonical(node.IsLink() ? at.parent_path() / "." : at, failed);
   for (struct stat st; !failed && stat(at.c_str(), &st) == 0 && st.st_dev == node.device; at = at.parent_path()) {
-    constexpr long kFuseMagic = 0x65735546;  // in linux/magic.h only since Linux 5.17
+    constexpr long kFuseMagic = 0x65735546;  // FUSE_SUPER_MAGIC, which linux/magic.h lacks before Linux 5.17
     struct statfs system;
     if (statfs(at.c_str(), &system) != 0 || system.f_type != kFuseMagic) break;
     const bool plain = S_ISDIR(st.st_mode) || S_ISREG(st.st_mode);
@@ -119,7 +119,8 @@ class LocalFile : public OpenFile {
   Result<uint64_t> FindData(uint64_t offset, uint64_t size) override {
     const off_t found = lseek(fd_, At(offset), SEEK_DATA);
     if (found >= 0) return static_cast<uint64_t>(found);
-    return errno == ENXIO ? size : offset;  // ENXIO: only a hole follows; any other error: treat everything as data
+    // ENXIO means that only a hole follows. After any other error, assume that there is data at `offset`.
+    return errno == ENXIO ? size : offset;
   }
 
   Result<client::Attr> Stat() override {
@@ -174,7 +175,7 @@ class LocalTree : public FileTree {
       const std::string name = entry->d_name;
       if (name == "." || name == "..") continue;
       Result<Node> node = Child(directory, name);
-      if (!node && node.error().code == ErrorCode::kNotFound) continue;  // removed meanwhile
+      if (!node && node.error().code == ErrorCode::kNotFound) continue;  // the entry was removed after it was listed
       if (!node) return Fail(std::move(node).error());
       nodes.push_back(std::move(*node));
     }
@@ -275,7 +276,7 @@ class LocalTree : public FileTree {
       // Skip "system." attributes other than POSIX ACLs, such as NFS's ACLs: they mean nothing in another file system.
       if (name.starts_with("system.") && !name.starts_with("system.posix_acl_")) continue;
       const ssize_t length = lgetxattr(path, name.c_str(), value.data(), value.size());
-      if (length < 0 && errno == ENODATA) continue;  // removed meanwhile
+      if (length < 0 && errno == ENODATA) continue;  // the attribute was removed after it was listed
       if (length < 0) return Fail(LastError());
       all.emplace_back(name, value.substr(0, static_cast<size_t>(length)));
     }

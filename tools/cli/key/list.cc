@@ -58,7 +58,8 @@ int RunKeyList(const Arguments& arguments) {
                key.seen_ns() ? LocalTime(key.seen_ns()) : "never", std::to_string(client.sessions())});
     keys.push_back({{"name", rights.name()},
                     {"serial", SerialText(rights.serial())},
-                    {"state", StateOf(key, now)},  // only "valid", "revoked" or "expired", since scripts rely on these
+                    // Scripts rely on this being "valid", "revoked" or "expired", so add no values.
+                    {"state", StateOf(key, now)},
                     {"cluster_key_changed", lost},
                     {"read_only", rights.read_only()},
                     {"uid", rights.squash() ? nlohmann::ordered_json(rights.uid()) : nlohmann::ordered_json()},

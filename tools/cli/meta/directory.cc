@@ -33,8 +33,9 @@ bool HasMetadata(const std::string& dir) {
   return RealFiles().Exists(dir + "/db/CURRENT").value_or(false) || meta::standby::IsMember(RealFiles(), dir);
 }
 
-// Marks `dir` so that the metaserver creates a new file system there. Leftover files are moved aside, since an old
-// event log would look like a sign of lost metadata. Returns the folder that they were moved to, or "".
+// Marks `dir` so that the metaserver creates a new file system there. Leftover files are moved aside, since the
+// metaserver would take an old event log as a sign of lost metadata. Returns the directory that they were moved to, or
+// "" if there were none.
 Result<std::string> PrepareNew(const std::string& dir) {
   const KeepOwner owner(dir);
   TRY(MakeDirectories(RealFiles(), dir));

@@ -32,12 +32,13 @@ class PolicyCommand {
   bool dry_run() const { return dry_run_; }
   std::string QuotedPath() const { return Quoted(target_.shown); }
 
-  // Ask sends a POLICY request for the command's path. Walk runs CHECK_POLICY over the files below that path, and
-  // requires an earlier Ask, which finds its inode.
+  // Sends a POLICY request for the command's path, and remembers the path's inode.
   Result<pb::PolicyResponse> Ask(pb::PolicyRequest request);
+  // Runs CHECK_POLICY over the files below the command's path. Requires an earlier Ask.
   Result<pb::CheckPolicyResponse> Walk(pb::CheckPolicyRequest request);
   int Fail(const Error& error);
-  // Returns a report of the path's policy, and of the erasure code that it yields on the cluster's current machines.
+  // Returns a report of the path's storage policy, with the erasure code that the policy gives on the cluster's current
+  // machines.
   PolicyReport Describe(const pb::PolicyResponse& path) const;
   // Returns a line of output that says how many files below the path have a storage policy other than the path's own,
   // or "" if there are none.

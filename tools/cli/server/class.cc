@@ -13,8 +13,8 @@
 namespace shoal::cli {
 namespace {
 
-// Returns a warning if the server's new class differs from all classes of the other servers. It may be a typo, which
-// would remove the server from its class and could force a narrower erasure code there.
+// Returns a warning if no other server has this server's new storage class, since the name may be a typo. The intended
+// class would then have one server fewer, which could force an erasure code with fewer parts there.
 std::string NoteOnNewClass(MetaConnection& metaserver, const pb::ServerNotes& labelled) {
   const auto all = metaserver.ServersWithoutDisks();
   if (!all) return "";

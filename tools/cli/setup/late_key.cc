@@ -1,6 +1,6 @@
-// Handles a key that arrives late on the standard input of `shoal setup`, as when the ssh that pipes it in first asks
-// for a password. The wait must be bounded, because the input may also stay open and empty for ever, as when ssh runs
-// `shoal setup` itself.
+// Handles a cluster key that arrives late on the standard input of `shoal setup`, as when it is piped from an ssh that
+// first asks for a password. The wait must be bounded, because the input may also stay open and empty for ever, as when
+// `shoal setup` itself runs under ssh.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <poll.h>
