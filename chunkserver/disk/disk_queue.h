@@ -66,8 +66,8 @@ class DiskQueue {
  private:
   // The requests of one chunk.
   struct Line {
-    size_t running = 0;             // requests that run, or have been handed to the scheduler
-    Access access = Access::kRead;  // access mode of the `running` requests
+    size_t running = 0;             // number of requests that are running, or waiting in the scheduler
+    Access access = Access::kRead;  // the kind of access that the requests counted in `running` need
     std::list<DiskJob> waiting;
   };
 
@@ -84,8 +84,8 @@ class DiskQueue {
   std::atomic<size_t> size_{0};
   std::mutex mutex_;  // guards what follows, and changes of size_
   std::unordered_map<ChunkId, Line> lines_;
-  std::deque<DiskJob> held_back_;  // background requests not yet admitted to their chunk's queue
-  size_t background_ = 0;          // number of admitted background requests
+  std::deque<DiskJob> held_back_;  // background requests that wait because too many others are active
+  size_t background_ = 0;          // number of background requests that have left held_back_ and not ended
   std::unique_ptr<DiskScheduler> scheduler_;
   std::condition_variable slot_released_;  // signalled when scheduler_ stops reserving a slot for a client
   WorkQueue threads_, syncs_;

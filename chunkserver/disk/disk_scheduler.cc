@@ -22,7 +22,7 @@ struct DiskAccount {
   // value, so that it can't save up disk time.
   Duration level{};
   std::array<size_t, 2> jobs{}, waiting{};
-  size_t slots = 0;  // reads and writes of this account that are running
+  size_t slots = 0;  // this account's running reads and writes, plus one while the disk waits for its next
   DiskScheduler::Time idle_since{};
 
   // The remaining fields are used only in a client's account.

@@ -63,8 +63,8 @@ Status Disk::CheckInodeFor(const Replica& replica) const {
   return free_inodes_ <= 0 && packs_.Has({replica.chunk, replica.instance}) ? CheckInodes() : Status();
 }
 
-// Opens the lock file for writing, to detect a lack of descriptors or a file system that an error has made read-only.
-// statvfs need not report the latter.
+// Opens the lock file for writing, as a test. That fails if descriptors have run out, or if an error has made the file
+// system read-only, which statvfs does not always report.
 void Disk::TryOpening() {
   const auto opened = files_.Open(path() + "/lock", Files::Mode::kReadWrite);
   const bool starved = !opened && opened.error().code == ErrorCode::kOverloaded;

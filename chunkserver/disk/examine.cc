@@ -36,8 +36,8 @@ bool SaySame(const DirectoryIdentity& a, const DirectoryIdentity& b) {
 }
 
 // Reads the directory's identity into `found`. The identity file has no checksum, but its copy in DIR/history has one.
-// If both are readable and differ, the copy wins only if DIR/history and DIR/run agree on the run number, which changes
-// after each unclean stop. Otherwise DIR/history is taken to come from another directory.
+// So if the two differ, the copy wins, unless DIR/history seems to come from another directory. It does if its run
+// number (which changes after each unclean stop) is not the one in DIR/run.
 Status FindIdentity(Files& files, const std::string& path, Examined* found) {
   const Result<std::optional<DirectoryIdentity>> read = ReadIdentity(files, path);
   const std::optional<HistoryHeader> history = ReadHistoryHeader(files, path);

@@ -65,8 +65,8 @@ bool IndexFile::WasChanged(const Name& name) const {
   return !times || times->changed_ns > opened_ns_;
 }
 
-// Returns whether the file's last change is old enough to index it: kSettledAfter, or at shutdown one tick of the file
-// system's clock. Some file systems count whole seconds.
+// Returns whether the file has been unchanged long enough to be indexed. That is normally kSettledAfter. At shutdown
+// one tick of the file system's clock is enough, which is taken as 2 s if its timestamps are whole seconds.
 bool IndexFile::IsSettled(const FileTimes& times) const {
   const Duration tick = times.changed_ns % 1'000'000'000 == 0 ? Duration(2s) : Duration(20ms);
   const std::chrono::nanoseconds age(WallClock() - times.changed_ns);

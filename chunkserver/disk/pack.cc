@@ -216,7 +216,7 @@ Result<bool> Pack::Clean(size_t* holes) {
   FAULT_POINT("pack:cleaning");
   for (uint32_t page = 0; page<kPackPages&& * holes> 0; ++page) {
     if (!due[page]) continue;
-    // Recheck and punch under the lock, since Allocate may have put a new slot into an emptied page of slots.
+    // Recheck and punch under the lock. A page of the slot table that was empty may have received a new slot meanwhile.
     std::lock_guard punching(mutex_);
     const uint32_t first = page;
     while (page < kPackPages && due[page] && garbage_[page]) ++page;

@@ -15,7 +15,8 @@ class PackPages {
   explicit PackPages(uint64_t block_bytes = kBlockSize)
       : per_block_(static_cast<uint32_t>(std::clamp<uint64_t>(block_bytes / kBlockSize, 1, kSlotPages))) {}
 
-  // Marks `count` pages as used or free. Returns the change, in bytes, of the unused space in partly used blocks.
+  // Marks `count` pages as used or free. Returns by how many bytes this changes the wasted space: free pages that share
+  // a file system block with a used page, and so still occupy the disk.
   int64_t Mark(uint32_t first, uint32_t count, bool used) {
     const int64_t before = Stranded(first, first + count);
     for (uint32_t page = first; page < first + count; ++page) used_[page] = used;
@@ -35,7 +36,7 @@ class PackPages {
   }
 
  private:
-  // Returns the number of free pages in those partly used blocks that overlap pages [first, end).
+  // Returns how many free pages share a file system block with a used page, in the blocks that overlap [first, end).
   int64_t Stranded(uint32_t first, uint32_t end) const {
     int64_t stranded = 0;
     for (uint32_t block = first - first % per_block_; block < end; block += per_block_) {

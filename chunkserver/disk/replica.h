@@ -86,8 +86,9 @@ class Replica : public std::enable_shared_from_this<Replica> {
     bool unsynced = false;  // the file has unsynced writes, whose errors could go unreported once it is closed
     File file{};            // the file for the caller to close; null if none was evicted
   };
-  // Detaches the open file and returns it for the caller to close. Leaves it open if it was used since the last Evict,
-  // if the caller does not hold the `io` lock (`has_io`), or if it has unsynced writes and `even_unsynced` is false.
+  // Detaches the open file and returns it for the caller to close. Does not detach it if it is in use or was used since
+  // the last Evict, if the caller lacks the `io` lock (`has_io` is false), or if it has unsynced writes and
+  // `even_unsynced` is false.
   Eviction Evict(bool has_io, bool even_unsynced);
   File TakeFile();  // detaches and returns the open file; the caller must hold `io`
   // Saves the replica's state in the disk's index, so that this object can be freed and later rebuilt from the index
@@ -160,8 +161,8 @@ class Replica : public std::enable_shared_from_this<Replica> {
   // Starts raising the replica's version to `version`. Returns false if it has been raised already. If it returns true,
   // the caller must call EndRaise later.
   Result<bool> BeginRaise(ChunkVersion version);
-  // Records that the new version and all data are durable, and accepts writes again. `whole` says that all blocks were
-  // verified, which clears the damaged flag.
+  // Records that a recovery has made the new version and all data durable, and accepts writes again. `whole` says that
+  // all blocks were verified, so that the replica no longer counts as damaged.
   void Raised(ChunkVersion version, uint64_t lease, bool whole);
   void EndRaise();
   // Takes the replica out of service, but keeps its file. Does nothing and returns false if the replica's version is

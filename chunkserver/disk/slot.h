@@ -25,7 +25,7 @@ struct Slot {
   uint64_t chunk = 0;
   uint64_t instance = 0;
   uint32_t version = 0;
-  uint32_t sequence = 0;    // ReplicaState::sequence
+  uint32_t sequence = 0;    // counts the updates of the replica's state (ReplicaState::sequence)
   uint16_t first_page = 0;  // the page of the pack that holds the replica's block 0
   uint16_t blocks = 0;      // number of blocks allocated to the replica
   uint32_t lost = 0;        // bit i is set if no replica had a good copy of block i (ReplicaState::lost)

@@ -26,10 +26,10 @@ class Suspects {
  public:
   using Name = std::pair<ChunkId, InstanceId>;
 
-  // The evidence against a replica, weakest first.
-  // - kTorn: the replica is not old, but has torn or damaged blocks. Not saved, as the next recovery finds them again.
-  // - kFileTimes: only the file's timestamps are suspicious, and a harmless chown changes those too.
-  // - kContent: any stronger evidence.
+  // Why a replica is on the list, weakest reason first.
+  // - kTorn: it is not old, but has torn or damaged blocks. Not saved, as the next recovery finds them again.
+  // - kFileTimes: only the file's timestamps suggest an old copy, and a harmless chown changes those too.
+  // - kContent: stronger evidence of an old copy, such as a missing write.
   enum class Sign { kTorn = -1, kFileTimes, kContent };
 
   explicit Suspects(const char* file_name) : file_name_(file_name) {}
@@ -56,8 +56,8 @@ class Suspects {
   // Adds the replicas that the saved list names and that are in `present`. Returns kCorrupt if the file is damaged.
   Status Load(Files& files, const std::string& directory, const ReplicaIndex& present);
   bool was_loaded() const { return loaded_; }
-  // Saves the list durably. Skips the write unless the list has gained entries or shrunk to half (with `exact`: shrunk
-  // at all). Returns whether the file lists any replica.
+  // Saves the list durably if it has gained entries or shrunk to half its saved size. With `exact`, any removal is
+  // reason enough. Returns whether the file lists any replica.
   Result<bool> Save(Files& files, const std::string& directory, bool exact);
 
  private:

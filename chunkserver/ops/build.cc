@@ -16,8 +16,8 @@ pb::BuildResponse BuiltWith(const std::vector<uint64_t>& table) {
   return response;
 }
 
-// Deletes a new replica or part whose BUILD request was abandoned. The metaserver might not learn of it otherwise: it
-// gets no answer, and the list of replicas to send at the next registration may already have been made.
+// Deletes a new replica or part whose BUILD request was abandoned. If it were kept, the metaserver might not learn of
+// it: the request is not answered, and the replica list for the next registration may have been made already.
 Task<void> Unpublish(EventLoop& loop, ReplicaStore& store, std::shared_ptr<Replica> copy) {
   Completion done(loop);
   store.Drop(copy, [done](const Status& dropped) { done.Set(dropped); });

@@ -47,7 +47,7 @@ class Building {
   FunctionRef<Status()> wanted_;
   std::shared_ptr<Replica> copy_;
   uint32_t next_ = 0;       // the first block that no RunLane coroutine has claimed
-  SteadyTime due_ = Now();  // when the rate limit allows all blocks claimed so far to be done
+  SteadyTime due_ = Now();  // the build must sleep until this time to stay within its rate limit
   Status status_;
 };
 

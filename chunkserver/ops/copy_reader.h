@@ -9,21 +9,23 @@ namespace shoal {
 // may overlap, and this object must outlive them.
 class CopyReader {
  public:
-  // Returns a reader that verifies against the first checksum table for which `right` is true. `holders` are the
-  // numbers of the copies in `source`, in order of preference. If no table qualifies, returns the last holder's error.
+  // Fetches the checksum table from each copy in turn until `right` accepts one, and returns a reader that verifies
+  // blocks against that table. `holders` are the numbers of the copies in `source`, in order of preference. If no table
+  // is accepted, returns the last copy's error.
   static Task<Result<CopyReader>> Open(PartSource& source, std::vector<uint32_t> holders,
                                        FunctionRef<bool(std::span<const uint64_t>)> right);
 
   const StripeTable& table() const { return table_; }
-  // Reads `count` blocks, at most kMaxIo bytes, which must lie within table(). Lists a block as `lost` if all holders
-  // have answered and none has it intact. If a holder that might have it has not answered, returns that holder's error.
+  // Reads `count` blocks, at most kMaxIo bytes, which must lie within table(). Lists a block as `lost` if the servers
+  // of all copies have answered and none has it intact. If a server that might have it has not answered, returns its
+  // error.
   Task<Result<StripeBlocks>> Read(uint32_t first, uint32_t count);
 
  private:
   CopyReader(PartSource& source, std::vector<uint32_t> holders, StripeTable table)
       : source_(&source), holders_(std::move(holders)), table_(std::move(table)) {}
-  // Reads the whole range from a single holder. Returns kCorrupt if none has it intact and at least one has damage, so
-  // that smaller reads may succeed. Sets `silent` to the error of a holder that has not answered.
+  // Reads the whole range from a single copy. Returns kCorrupt if no copy has all of it intact and at least one is
+  // damaged; the caller should then try smaller ranges. Sets `silent` to the error of a server that has not answered.
   Task<Result<Buffer>> ReadWhole(uint32_t first, uint32_t count, Status* silent);
   Task<Result<StripeBlocks>> ReadHalves(uint32_t first, uint32_t count);
 

@@ -8,8 +8,8 @@
 
 namespace shoal {
 
-// Limits the bytes of the client writes in progress here, because forwarding them fills the memory of the other
-// replicas' servers. Owned by the Node. Thread-safe.
+// Limits the bytes of unfinished writes that this server has accepted directly from clients. It forwards those writes
+// to the other replicas' servers, whose memory they would otherwise fill. Owned by the Node. Thread-safe.
 class HeadLoad {
  public:
   static constexpr int64_t kLimit = 256 << 20;

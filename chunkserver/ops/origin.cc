@@ -9,7 +9,7 @@ Requester RequesterOf(const Connection& connection, const pb::Origin& origin) {
   if (!rights && connection.peer_role() == pb::ROLE_CHUNKSERVER)
     return {origin.key(), origin.machine(), origin.client()};
   if (!rights && connection.peer_role() == pb::ROLE_METASERVER) return {};
-  // The oldest client versions send no instance id, so the peer's name is hashed too.
+  // A client is identified by its instance id and user. The oldest releases send no such id, so hash its name too.
   return {1 + uint64_t{rights ? rights->serial() : 0}, Checksum(connection.peer_host()),
           Checksum(connection.peer_name(), Checksum(connection.peer_instance(), origin.user()))};
 }

@@ -17,10 +17,10 @@ bool BlocksMatch(const uint8_t* data, std::span<const uint64_t> checksums);
 // hole) if all its input blocks are holes, and otherwise the placeholder kUnreadable.
 std::vector<uint64_t> TableOfPart(const Stripe& stripe, uint32_t part, std::span<const uint64_t> table);
 
-// Computes `rows` of a parity part from the same rows of all data parts (`inputs`). The writing client made no
-// checksums for parity, so each row is verified by decoding the first input back from it, and checking that and the
-// other inputs against `table`. Returns kChecksumMismatch if that fails. Rows in `lost` are not verified, and get the
-// checksum kUnreadable.
+// Computes `rows` of a parity part from the same rows of all data parts (`inputs`). Clients supply checksums (`table`)
+// only for data, so the parity is verified indirectly: the first input is reconstructed from it, and that and the other
+// inputs are checked against `table`. Returns kChecksumMismatch if that fails. Rows in `lost` are not verified, and get
+// the checksum kUnreadable.
 Result<PartBlocks> MakeParity(const Stripe& stripe, PartRange rows, std::span<const uint64_t> table,
                               std::span<const Buffer> inputs, const std::set<uint32_t>& lost);
 

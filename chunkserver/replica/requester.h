@@ -9,7 +9,7 @@ namespace shoal {
 // Identifies a client for the fair sharing of disk time. The default value stands for the cluster's own work:
 // recoveries, repairs and checks.
 struct Requester {
-  uint64_t key = 0;      // 1: the cluster key; above: a client key
+  uint64_t key = 0;      // the client's access key: 1 for the cluster key, higher for a client key
   uint64_t machine = 0;  // identifies the machine among those that use the key
   uint64_t client = 0;   // identifies the mount or program on that machine
 

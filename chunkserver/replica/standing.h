@@ -8,8 +8,8 @@ struct Standing {
   using Bits = unsigned;
   static constexpr Bits kUnwritten = 1;  // the replica has no file yet; its first write or a finished copy creates it
   static constexpr Bits kDropped = 2;
-  // The metaserver has removed the replica from its chunk. The file is kept, but serves no clients unless a recovery
-  // brings it back.
+  // The metaserver has removed the replica from its chunk. The file is kept, but clients can't read or write it unless
+  // a recovery brings it back.
   static constexpr Bits kSetAside = 4;
   static constexpr Bits kBad = 8;  // the whole replica is unreliable, for example after a failed sync
   // Some blocks don't match their checksums. The others are good, and the next recovery repairs the replica.

@@ -11,18 +11,18 @@
 
 namespace shoal {
 
-// Stores one metadata backup per incarnation (a number that rises with each restore), in DIR/metadata/INCARNATION on a
-// disk that it chooses. A new backup's files are collected in DIR/metadata/incoming, and its index replaces the old one
-// once all are durable. Files are identified only by size and checksum. See backup.proto for the contracts. Owned by
-// the Node. The calls block, and must run on queue().
+// Stores backups of the metaserver's database: one per incarnation (a number that rises with each restore), in
+// DIR/metadata/INCARNATION on one of the disks. A new backup's files are collected in DIR/metadata/incoming. Once all
+// are durable, the new backup's index file replaces the old backup's. Files are identified only by size and checksum.
+// See backup.proto for the contracts. Owned by the Node. The calls block, and must run on queue().
 class BackupStore {
  public:
   BackupStore(const std::vector<std::unique_ptr<Disk>>& disks, std::string server_uuid)
       : disks_(disks), server_uuid_(std::move(server_uuid)) {}
   WorkQueue& queue() { return queue_; }
 
-  // Returns the files of the offered backup that are missing here, or installs the backup if none is. Also rereads the
-  // stored index and some stored tables, to detect damage.
+  // Returns the files of the offered backup that are missing here. If none is missing, makes it the current backup.
+  // Also rereads the stored backup's index and some of its table files, to detect damage.
   Result<pb::OfferBackupResponse> Offer(const pb::OfferBackupRequest& offer);
   Result<pb::WriteBackupResponse> Write(const pb::WriteBackupRequest& piece);
   Result<pb::DropBackupResponse> Drop(const pb::DropBackupRequest& request);

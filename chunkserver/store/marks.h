@@ -26,9 +26,10 @@ class Marks {
   Marks(EventLoop& loop, ReplicaStore& store, std::string server_uuid, std::string name);
   ~Marks();
 
-  // Compares the data directories with the metaserver's records. Marks the replicas of an outdated directory as
-  // suspect, and fails a directory whose disk is not mounted. Returns kExists if all directories have failed and the
-  // server would join as a new one. Call before each registration, and before renewing a lease that is not valid.
+  // Compares the data directories with the metaserver's records. Keeps the replicas of an outdated directory from being
+  // used until they are recovered, and marks a directory as failed if its disk is not mounted. Returns kExists if all
+  // directories have failed and the server would join as a new one. Call before each registration, and before renewing
+  // the server's lease if it is not valid.
   Task<Status> Compare(std::shared_ptr<Connection> connection, bool registered);
   // Reports write progress and possibly outdated replicas to the metaserver until the connection ends. Call after
   // registering. A busy directory's progress counter is raised once per `interval`.

@@ -24,7 +24,9 @@ struct shoal_options {
   shoal::ConnectOptions options;
   shoal::CacheOptions cache;
   std::optional<bool> flush_on_close, atime;
-  bool connects = false;  // an option that applies to a whole connection was set, so shoal_share rejects these options
+  // Whether an option was set that applies to the whole connection. shoal_share reuses a connection, and so rejects
+  // such options.
+  bool connects = false;
 };
 
 // A client of a cluster. `process` is the process that created it. A forked child can't use it, because the child lacks
@@ -149,7 +151,7 @@ Struct* InOneBlock(Struct value, std::initializer_list<const char * Struct::*> t
 }
 
 struct shoal_stat ToStat(const FileInfo& info);
-// Fills `into`, or reports the error.
+// Copies `space` to `into` and returns 0. If `space` is an error, reports it and returns -1.
 int StoreSpace(const FsResult<SpaceInfo>& space, struct shoal_statfs* into);
 
 }  // namespace shoal::c_api

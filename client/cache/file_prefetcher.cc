@@ -45,8 +45,8 @@ std::shared_ptr<ReadAhead> FilePrefetcher::Open(const Handle& handle) {
   const InodeId inode = handle.inode();
   if (handle.writes() || core_.options.read_ahead == 0 || !IsSmall(state->attr) || !state->IsClean()) return nullptr;
   const bool larger = state->attr.size > kSmallFileBytes;
-  // Don't prefetch for an O_DIRECT open if the file is large or a disk cache is in use. `shoal cache show` and `shoal
-  // cache drop` open files that way, and must not fill the disk cache.
+  // Don't prefetch for an O_DIRECT open if the file exceeds kSmallFileBytes or a disk cache is in use. The `shoal
+  // cache` commands show and drop open files with O_DIRECT, and must not fill the disk cache.
   if ((larger || !core_.options.cache.empty()) && (handle.flags() & O_DIRECT)) return nullptr;
   std::shared_ptr<ReadAhead> bytes = Take(inode);
   const bool guessed = bytes != nullptr;

@@ -10,7 +10,8 @@
 namespace shoal::client {
 namespace {
 
-constexpr size_t kMaxSorted = 16'384;  // most names in a directory listed from the cache; each page hashes them all
+// Directories with more names are not listed from the cache, because building each page hashes all names.
+constexpr size_t kMaxSorted = 16'384;
 
 struct HashedName {
   uint64_t cookie;

@@ -9,7 +9,8 @@
 
 namespace shoal::client {
 namespace {
-// Limit on how often a recall repeats an invalidation or a flush, as for a file that is read constantly.
+// A recall repeats an invalidation or a flush at most this often. Constant reads could otherwise refill the cache
+// forever.
 constexpr int kDropRounds = 100;
 constexpr Duration kLongestTurn = 10ms, kTurnIdle = 1ms;
 constexpr size_t kMaxContended = 10'000;

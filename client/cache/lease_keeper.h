@@ -75,9 +75,9 @@ class LeaseKeeper {
   Task<void> AskForMapping(StatePtr state);
   Task<void> AnswerRecall(std::shared_ptr<Request> request);
   Task<void> GiveUpOne(const pb::RecallLeasesRequest::One* asked, pb::RecallLeasesResponse* answer);
-  // GiveUp and WriteBackAndDrop handle the recall of one lease. A nonzero `keep_below` says that the other client only
-  // appends, so pages below that offset may stay cached. They return true if those pages were kept, which leaves the
-  // lease suspended instead of ended.
+  // GiveUp and WriteBackAndDrop handle the recall of one lease. A nonzero `keep_below` says that the client which
+  // caused the recall only appends, so pages below that offset may stay cached. They return true if those pages were
+  // kept; the lease then counts as suspended, not ended.
   Task<bool> GiveUp(InodeId inode, bool keep_shared, uint64_t keep_below);
   Task<bool> WriteBackAndDrop(InodeId inode, bool keep_shared, uint64_t keep_below);
   Task<void> WriteOutFirst(InodeId inode);
@@ -98,7 +98,7 @@ class LeaseKeeper {
   Locks& locks_;
   RecallSync& recall_sync_;
   Caches* caches_ = nullptr;
-  std::optional<PendingInvalidations> invalidations_;  // set only if `caches_` is
+  std::optional<PendingInvalidations> invalidations_;  // present only if caches_ is not null
   WaitList given_up_;
   // Files on which a write was waiting for the lease when the last recall ended. Their next recall is briefly delayed.
   std::unordered_set<InodeId> contended_;

@@ -11,8 +11,8 @@ namespace shoal::client {
 namespace {
 constexpr size_t kMaxRemembered = 250'000;  // above this many entries (some 20 MB), all listings are forgotten
 constexpr size_t kDirectoryWeight = 4;      // memory overhead of each added page, counted in entries
-// After visits at most this many entries per file requested. That ends a walk through directories without files, or
-// through a cycle.
+// Listings::After visits at most this many entries per file requested. That ends a walk through directories without
+// files, or through a cycle.
 constexpr size_t kStepsPerFile = 8;
 }  // namespace
 

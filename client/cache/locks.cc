@@ -9,7 +9,7 @@ namespace {
 
 constexpr Duration kWaitTry = 1800s;  // timeout of one blocking lock request, which is then sent again
 constexpr Duration kPlainTry = 20s;
-constexpr Duration kPoll = 1s;  // polling interval when the metaserver can't queue more lock waiters
+constexpr Duration kPoll = 1s;  // how often to retry a lock if the metaserver can't queue more waiters
 constexpr Duration kReturnAgain = 100ms;
 // The client asks the metaserver to let it grant a file's locks locally only after this many lock requests. A program
 // that takes one lock and holds it would gain nothing.

@@ -29,7 +29,7 @@ class NameChanges {
     ~Request() { names_.erase(entry_); }
     Request(const Request&) = delete;
     Request& operator=(const Request&) = delete;
-    uint64_t since() const { return since_; }  // LeaseBook::Now before the request was sent
+    uint64_t since() const { return since_; }  // the logical time (LeaseBook::Now) before the request was sent
 
    private:
     const uint64_t since_;
