@@ -13,7 +13,7 @@ namespace shoal {
 // Returns whether the blocks at `data` match `checksums`. A checksum of 0 means a hole, whose block must be all zeros.
 bool BlocksMatch(const uint8_t* data, std::span<const uint64_t> checksums);
 
-// Returns a part's checksum table, as far as it can be derived from the chunk's `table`. A parity block's entry is 0 (a
+// Derives an erasure-coded part's checksum table from the whole chunk's `table`. A parity block's entry is 0 (a
 // hole) if all its input blocks are holes, and otherwise the placeholder kUnreadable.
 std::vector<uint64_t> TableOfPart(const Stripe& stripe, uint32_t part, std::span<const uint64_t> table);
 

@@ -16,7 +16,7 @@ constexpr uint64_t FirstNumberOf(uint64_t generation) { return generation << 40;
 // The journal's header: the values that exist once per journal.
 struct JournalHead {
   uint64_t root = 0;         // the mount's root inode; 0: no client has started on this journal yet
-  uint64_t generation = 0;   // numbers the process that now serves the mount; rises with each takeover
+  uint64_t generation = 0;   // the number of the process that serves the mount; rises with each takeover
   uint64_t frozen = 0;       // 1 if the previous process handed over cleanly, with nothing in flight
   uint64_t missing = 0;      // number of records that were left out because the journal had no room
   uint64_t lease_epoch = 0;  // incremented whenever the client loses all its leases

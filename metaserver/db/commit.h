@@ -31,7 +31,7 @@ class Commit {
   void Stop();
 
   // Numbers are given by Next() and submitted in that order, at once. `patient`: unless somebody waits for it, it is
-  // written when nothing has come for half a millisecond, and after 3 ms at the latest.
+  // written when nothing has come for 2 ms, and after 8 ms at the latest.
   TxnId Next() const { return TxnId(submitted_.value + 1); }
   void Submit(TxnId txn, const leveldb::WriteBatch& batch, bool patient = false);
   // Somebody waits for what was submitted.

@@ -39,7 +39,7 @@ class Applier {
   // for: the new transaction or, if the operation changed nothing, the newest transaction whose changes it read.
   TxnId Apply(View& view);
   // Adds the CommitRecord (transaction number and totals) to `batch` and submits it. This does not update the store's
-  // cache, so use Apply for kinds of record that are cached. With `patient`, the write may be delayed up to 3 ms, to be
+  // cache, so use Apply for kinds of record that are cached. With `patient`, the write may be delayed up to 8 ms, to be
   // combined with later writes.
   TxnId Submit(leveldb::WriteBatch* batch, bool patient = false);
 
