@@ -63,18 +63,15 @@ CreditLedger::CreditLedger(Background& background, Driver& driver, Sessions& ses
 void CreditLedger::Register() {
   driver_.OnTask(pb::GET_CREDIT, this, &CreditLedger::GetCredit);
   sessions_.OnGone([this](SessionId id) { Forget(id); });
+  // A restart forgets which shares of free quota the clients hold, and their buffered writes may have spent those.
+  sessions_.OnLoaded([this](SessionId id) {
+    if (!areas_.quotas().empty()) AssumeCredit(id);
+  });
   sessions_.OnBack([this](SessionId id) {
     if (areas_.quotas().empty()) return;
-    credit_[kAnyAccount][id] = {kCreditBytes, kCreditFiles};
+    AssumeCredit(id);
     BeginRecall(id, false);
   });
-}
-
-void CreditLedger::Start() {
-  if (areas_.quotas().empty()) return;
-  for (const auto& [id, session] : sessions_.all()) {
-    if (!session->resumed) credit_[kAnyAccount][id] = {kCreditBytes, kCreditFiles};
-  }
 }
 
 // ---- limits ----
@@ -235,6 +232,8 @@ Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, cons
 
 // ---- recalls ----
 
+void CreditLedger::AssumeCredit(SessionId id) { credit_[kAnyAccount][id] = {kCreditBytes, kCreditFiles}; }
+
 void CreditLedger::QuotaChanged(uint64_t quota) {
   for (const auto& [id, session] : sessions_.all()) {
     if (quota) {
@@ -247,7 +246,7 @@ void CreditLedger::QuotaChanged(uint64_t quota) {
 
 void CreditLedger::OwnerLimitsBegan() {
   for (const auto& [id, session] : sessions_.all()) {
-    credit_[kAnyAccount][id] = {kCreditBytes, kCreditFiles};
+    AssumeCredit(id);
     BeginRecall(id, true);
   }
 }

@@ -27,9 +27,6 @@ class CreditLedger {
   CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients, const AreaTable& areas,
                Mode& mode, Metrics& metrics);
   void Register();
-  // Call once the sessions and quotas are loaded. The credit that clients held before a restart is unknown, so this
-  // reserves the usual maximum for each of them, until it has reconnected and returned its credit or its session ends.
-  void Start();
 
   // Checks an operation's usage `changes` against the quotas. Refuses the operation if it exceeds a limit, unless the
   // client has covered it with a share of the quota that was granted in advance (credit). Runs at the end of every
@@ -78,6 +75,9 @@ class CreditLedger {
   // Handles growth that is allowed to exceed a limit. If it overdraws a user's or group's limit, recalls the shares of
   // that limit (credit) that clients hold.
   Status RecallIfOverdrawn(View& view, const UsageChange& change, Amount needed);
+  // Reserves the largest usual share of free quota (credit) in every account for a client whose share is unknown, until
+  // that client has answered a recall or its session has ended.
+  void AssumeCredit(SessionId id);
   Task<Status> RecallHolders(Account account, Amount lacking);
   Task<Status> AwaitRecalls(std::vector<SessionId> ids, SteadyTime deadline = SteadyTime::max());
   void BeginRecall(SessionId id, bool quotas_changed);

@@ -64,7 +64,6 @@ void AreaService::Register() {
 
 Task<Status> AreaService::Start() {
   if (areas_.shares_chunks()) ns_.mode.SetSharesChunks();
-  credit_.Start();
   background_.Start();
   co_return Status();
 }

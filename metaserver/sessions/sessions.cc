@@ -73,6 +73,7 @@ Task<Status> Sessions::LoadSessions() {
     session->leases_void = record.leases_void();
     session->ends_after = Now() + kKeptLocksTerm;  // its client may not have noticed the restart
     ++unresumed_;
+    for (const auto& loaded : on_loaded_) loaded(session->id);
     return {};
   };
   co_return co_await ScanAll(store_, KeyKind::kSession, load);

@@ -36,6 +36,8 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   void Interrupt() override { timer_.reset(); }
   // Called at the instant when a session has left the table.
   void OnGone(std::function<void(SessionId)> callback) { on_gone_.push_back(std::move(callback)); }
+  // Called by Load for each session from before the start. All other components have started by then.
+  void OnLoaded(std::function<void(SessionId)> callback) { on_loaded_.push_back(std::move(callback)); }
   // Called when one from before the start has resumed.
   void OnBack(std::function<void(SessionId)> callback) { on_back_.push_back(std::move(callback)); }
   // Called when that is durable: others may have what was the session's.
@@ -133,7 +135,7 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   void Tick();
 
   SessionTable& table_;
-  std::vector<std::function<void(SessionId)>> on_gone_, on_back_, on_ended_;
+  std::vector<std::function<void(SessionId)>> on_gone_, on_loaded_, on_back_, on_ended_;
   std::function<Task<void>(SessionId)> on_lapsing_;
   std::vector<std::function<void(SessionId, InodeId)>> on_closed_;
   std::unordered_set<SessionId> lapsed_;
