@@ -29,6 +29,11 @@ void RacedNames::WasStale(uint32_t thread) {
   walker.keeps_left = kLookupsOfName;
 }
 
+void RacedNames::EndRetry(uint32_t thread) {
+  Walker& walker = walkers_[thread % walkers_.size()];  // WalkerOf would evict a colliding thread that is retrying
+  if (walker.thread == thread) walker.retries_until = {};
+}
+
 bool RacedNames::HasRetries() const {
   const SteadyTime now = std::chrono::steady_clock::now();
   return std::ranges::any_of(walkers_, [now](const Walker& walker) { return now < walker.retries_until; });

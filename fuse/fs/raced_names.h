@@ -35,7 +35,7 @@ class RacedNames {
   // system call.
   void WasStale(uint32_t thread);
   // Records that `thread` has sent OPEN, after which its system call looks up no more names.
-  void EndRetry(uint32_t thread) { WalkerOf(thread).retries_until = {}; }
+  void EndRetry(uint32_t thread);
   // Returns whether the kernel may still be retrying some system call after ESTALE. The mount's next worker process
   // would lack the files and link targets that are kept for that retry.
   bool HasRetries() const;
