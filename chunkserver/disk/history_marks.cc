@@ -86,7 +86,7 @@ Status History::Advance(uint64_t above) {
     std::lock_guard lock(mutex_);
     written_ = resumed_ = false;
     last_advance_ = Now();
-    touched_before_ = std::exchange(touched_, {});
+    touched_before_.merge(std::exchange(touched_, {}));  // it still holds the chunks of an advance that failed
   }
   HistoryHeader header = header_;
   header.mark = std::max(header.mark, above) + 1;

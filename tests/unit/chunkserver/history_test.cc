@@ -83,6 +83,14 @@ TEST_F(HistoryTest, NoPowerCutLeavesItBehindTheMarkThatIsTold) {
   EXPECT_EQ(std::tie(found.disk, found.mark, found.touched), std::tie(told.disk, told.mark, told.touched));
 }
 
+TEST_F(HistoryTest, WrittenChunksAreReportedUntilAnAdvanceSucceeds) {
+  history().Touch(kChunk);
+  files_->fails = [](auto, const auto&) { return EIO; };
+  EXPECT_FALSE(history().Advance().has_value());
+  EXPECT_FALSE(history().Advance().has_value());
+  EXPECT_EQ(history().position().touched, std::set<uint64_t>{kChunk.value});
+}
+
 TEST_F(HistoryTest, SuspectsAreDurableBeforeTheMarkHidesThem) {
   EXPECT_EQ(store_->SuspectAll(disk()), 1U);
   ASSERT_TRUE(history().Advance(5).has_value());
