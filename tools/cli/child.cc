@@ -69,8 +69,12 @@ Ending AwaitEnd(pid_t pid, int output, ProgressTimeout waiting, const std::strin
   fcntl(output, F_SETFL, O_NONBLOCK);
   auto drain = [&] {
     char bytes[1024];
-    for (ssize_t n; ending.output.size() < kMaxChildOutput && (n = read(output, bytes, sizeof bytes)) > 0;)
-      ending.output.append(bytes, n);
+    // Read and discard what exceeds the limit, or the child would block on the full pipe. Bound each round, so that
+    // endless output can't outlast the timeout.
+    ssize_t n = 0;
+    for (size_t round = 0; round < kMaxChildOutput && (n = read(output, bytes, sizeof bytes)) > 0; round += n) {
+      if (ending.output.size() < kMaxChildOutput) ending.output.append(bytes, n);
+    }
   };
   for (;;) {
     int status = 0;

@@ -18,5 +18,17 @@ TEST(ProgressTimeout, CountsAnewAfterProgressOnly) {
   EXPECT_TRUE(timeout.over());
 }
 
+TEST(RunChild, LetsAProgramWithLongOutputFinish) {
+  const Result<std::string> output = RunChild({"head", "-c", "3000000", "/dev/zero"}, 30s, "head");
+  ASSERT_TRUE(output) << ToString(output.error());
+  EXPECT_LT(output->size(), 2U << 20);
+}
+
+TEST(RunChild, EndsAProgramWithEndlessOutputAtTheTimeout) {
+  const Result<std::string> output = RunChild({"yes"}, 100ms, "yes");
+  ASSERT_FALSE(output);
+  EXPECT_EQ(output.error().code, ErrorCode::kTimeout);
+}
+
 }  // namespace
 }  // namespace shoal::cli
