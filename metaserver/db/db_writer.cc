@@ -122,12 +122,12 @@ bool DbWriter::QuickNow() {
   }
   if (quick_bytes_ > kQuickBytes) return false;
   if (--until_check_ < 0) {
-    until_check_ = kWritesPerCheck;
     std::string files;
     if (db_->GetProperty("leveldb.num-files-at-level0", &files) && std::stoi(files) >= kLevel0Files) {
       not_quick_until_ = Now() + kSlowPause;
       return false;
     }
+    until_check_ = kWritesPerCheck;
   }
   return true;
 }
