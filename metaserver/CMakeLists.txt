@@ -55,12 +55,12 @@ add_library(shoal_metaserver STATIC
   check/totals.cc check/unlinked.cc check/xattrs.cc
   check/areas.cc check/past_records.cc check/policies.cc check/quotas.cc check/references.cc check/removed_names.cc
   check/snapshot_trees.cc
-  survey/chunk_check.cc survey/copies_count.cc survey/events_ops.cc survey/file_walk.cc survey/fsck.cc
+  survey/chunk_check.cc survey/events_ops.cc survey/file_walk.cc survey/fsck.cc
   survey/health.cc survey/health_codes.cc survey/health_compat.cc survey/census.cc survey/troubled_names.cc survey/placement_check.cc survey/scrub_ops.cc
   survey/health_notes.cc survey/status_ops.cc survey/stop_check.cc survey/top_ops.cc survey/walk_runs.cc survey/why_ops.cc
   survey/chunk_check_parts.cc survey/heal_watch.cc survey/policy_watch.cc
   survey/area_gauges.cc survey/area_watch.cc survey/chunk_users.cc survey/held_walk.cc survey/past_paths.cc
-  survey/policy_check.cc survey/loss_scan.cc survey/absences.cc survey/absent_count.cc survey/chunk_moment.cc
+  survey/policy_check.cc survey/loss_scan.cc survey/absences.cc survey/chunk_count.cc survey/chunk_moment.cc
   survey/server_list.cc survey/crash_watch.cc survey/owner_watch.cc
   server/chunk_service.cc server/component_list.cc server/core.cc server/founding.cc server/front.cc server/guard.cc
   server/guard_watch.cc server/inquiry.cc server/mark.cc server/parts.cc server/roles.cc server/server.cc server/twin.cc

@@ -25,19 +25,9 @@ constexpr int kRestBeforeNeeded = 3, kRestBeforeRepeat = 20;
 }  // namespace
 
 Census::Census(const ChunkContext& context, ChunkMoments& moments, Counter& read)
-    : ChunkContext(context),
-      moments_(moments),
-      read_(read),
-      all_(context, moments, read),
-      absent_(context, moments, read),
-      names_(context, [this] {
+    : ChunkContext(context), moments_(moments), read_(read), count_(context, moments, read), names_(context, [this] {
         if (last_.found && last_.found->chunks_lost > 0) SetHealth(*last_.found);  // so that it names the file
       }) {}
-
-void Census::Changed(const RecordChange& change) {
-  absent_.Changed(change);
-  all_.Changed(change);
-}
 
 Census::Situation Census::Present() const {
   const ServerRegistry& registry = servers_.registry();
@@ -69,7 +59,7 @@ bool Census::IsLastCurrent() const {
 }
 
 void Census::Tick() {
-  absent_.Tick();
+  count_.Tick();
   const Duration rested = Now() - last_.at;
   if (scanning_ || rested < kRestBeforeNeeded * last_.took) return;
   if (last_.took >= kReportWaits && rested >= kRestBeforeRepeat * last_.took) return StartScan();  // reports reuse it
@@ -78,7 +68,7 @@ void Census::Tick() {
   const bool in_danger =
       now.damage > 0 || !health_ || !last_.found || (scheduler_.repair_backlog() > 0 && !scheduler_.repairing());
   const bool repeat = in_danger && rested >= std::max(kScanEvery, kRestBeforeRepeat * last_.took);
-  const bool counted_since = last_.found && !last_.found->complete && absent_.IsComplete();
+  const bool counted_since = last_.found && !last_.found->complete && count_.IsComplete();
   if (last_.number == 0 || !now.HasLossesOf(last_.situation) || repeat || counted_since) StartScan();
 }
 
@@ -90,7 +80,7 @@ void Census::StartScan() {
 
 // It is given up when a server comes or goes: the next one finds something else.
 Task<void> Census::RunScan() {
-  Status status = co_await absent_.CatchUp();
+  Status status = co_await count_.CatchUp();
   const SteadyTime began = Now();
   Situation situation = Present();
   ++scans_;
@@ -103,7 +93,7 @@ Task<void> Census::RunScan() {
   }
   std::vector<ChunkId> listed = scheduler_.ListRepairs();
   for (const auto& [chunk, blocks] : damage_.lost_blocks) listed.push_back(chunk);
-  LossScan& scan = scan_.emplace(static_cast<const ChunkContext&>(*this), moments_, absent_, read_, std::move(listed),
+  LossScan& scan = scan_.emplace(static_cast<const ChunkContext&>(*this), moments_, count_, read_, std::move(listed),
                                  std::move(bad));
   while (status && !scan.done() && !background_.stopping()) {
     status = co_await scan.Step();
@@ -122,24 +112,24 @@ Task<void> Census::RunScan() {
   scan_ended_.WakeAll();
 }
 
-CopyCounts Census::Copies() const {
-  if (!all_.counts()) return {};
-  CopyCounts counts = all_.counts()->copies;
-  counts.Add(absent_.tally().sums.copies);
-  if (last_.found) counts.Add(last_.found->damage);
+std::optional<CopyCounts> Census::Copies() const {
+  std::optional<CopyCounts> counts = count_.Copies();
+  if (counts && last_.found) counts->Add(last_.found->damage);
   return counts;
 }
 
 Census::Backlog Census::backlog() const {
-  const CopyCounts counts = Copies();
-  const size_t least = all_.counts() && absent_.IsCurrent() ? 0 : scheduler_.repair_backlog();
+  const std::optional<CopyCounts> known = Copies();
+  const CopyCounts counts = known.value_or(CopyCounts());
+  const size_t least = known && count_.IsCurrent() ? 0 : scheduler_.repair_backlog();
   return {static_cast<uint64_t>(std::max(static_cast<int64_t>(least), counts.missing)),
           static_cast<uint64_t>(std::max<int64_t>(0, counts.waiting))};
 }
 
 void Census::FillCopies(pb::Overview* out) const {
   std::map<std::pair<uint32_t, uint32_t>, pb::CopiesCount> as_copies;
-  const CopyCounts all = Copies();
+  const std::optional<CopyCounts> known = Copies();
+  const CopyCounts all = known.value_or(CopyCounts());
   for (const auto& [key, count] : all.matrix) {
     if (count <= 0) continue;
     const auto chunks = static_cast<uint64_t>(count);
@@ -159,12 +149,12 @@ void Census::FillCopies(pb::Overview* out) const {
     copies.set_present(key.second);
     *out->add_copies() = std::move(copies);
   }
-  out->set_copies_age_ms(all_.counts() ? 0 : UINT64_MAX);
-  if (all_.counts()) out->set_crowded_chunks(static_cast<uint64_t>(std::max<int64_t>(0, all_.counts()->crowded)));
-  if (!all_.read())
-    out->mutable_status()->set_not_known("not all chunks could be counted: " + all_.read().error().message);
+  out->set_copies_age_ms(known ? 0 : UINT64_MAX);
+  if (known) out->set_crowded_chunks(static_cast<uint64_t>(std::max<int64_t>(0, count_.crowded())));
+  if (!count_.totals_status())
+    out->mutable_status()->set_not_known("not all chunks could be counted: " + count_.totals_status().error().message);
   if (out->status().not_known().empty())  // only this count finds crowded parts
-    out->mutable_status()->set_not_known(WhyNotKnown({.chunks = !all_.counts() && policies_.has_codes()}));
+    out->mutable_status()->set_not_known(WhyNotKnown({.chunks = !known && policies_.has_codes()}));
 }
 
 void Census::SetHealth(const Found& found) {

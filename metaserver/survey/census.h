@@ -9,7 +9,7 @@
 
 #include "common/cluster/certainty.h"
 #include "metaserver/chunks/context.h"
-#include "metaserver/survey/copies_count.h"
+#include "metaserver/survey/chunk_count.h"
 #include "metaserver/survey/loss_scan.h"
 #include "metaserver/survey/troubled_names.h"
 #include "metaserver/txn/background.h"
@@ -31,7 +31,7 @@ class Census final : public RecordWatcher, ChunkContext {
   using Found = Losses;
   // `read` counts the chunk records that are read.
   Census(const ChunkContext& context, ChunkMoments& moments, Counter& read);
-  void Changed(const RecordChange& change) override;
+  void Changed(const RecordChange& change) override { count_.Changed(change); }
   void Tick();
   // For reports: returns within seconds. Where scans take longer, it gives the last one, or what was found so far.
   Task<Result<Found>> Look();
@@ -41,7 +41,7 @@ class Census final : public RecordWatcher, ChunkContext {
   Assessment AssessLoss() const;  // of health()
   void FillTroubled(const Found& found, pb::ClusterStatusResponse* out);
   // For the next two: counts all chunks if that is needed, and waits for it unless that takes long.
-  Task<void> CountAll() { return all_.Refresh(); }
+  Task<void> CountAll() { return count_.RefreshTotals(); }
   // Its `copies`, `copies_age_ms`, `parts` and `crowded_chunks`; `not_known` if the last count could not read all.
   void FillCopies(pb::Overview* out) const;
   // As in CopyCounts. While a count is due, at least the queued repairs are missing. A plain value.
@@ -78,16 +78,15 @@ class Census final : public RecordWatcher, ChunkContext {
   void StartScan();
   Task<void> RunScan();
   void SetHealth(const Found& found);
-  CopyCounts Copies() const;
+  std::optional<CopyCounts> Copies() const;
 
   ChunkMoments& moments_;
   Counter& read_;
-  CopiesCount all_;
-  AbsentCount absent_;
+  ChunkCount count_;
   TroubledNames names_;
   Status health_;
   bool scanning_ = false;
-  std::optional<LossScan> scan_;  // under way, and no longer waiting for the AbsentCount
+  std::optional<LossScan> scan_;  // under way, and no longer waiting for the ChunkCount
   uint64_t scans_ = 0;            // begun
   Ended last_;
   WaitList scan_ended_{background_.loop()};

@@ -31,13 +31,13 @@ void ChunkMoments::Changed(const RecordChange& change) {
 }
 
 Task<Status> ChunkMoment::Take(ChunkMoments& moments) {
-  auto take = [this](leveldb::DB* db) { reader_ = {db, snapshot_.emplace(db).get(), false}; };
+  auto take = [this](leveldb::DB* db) { pass_.emplace(db); };
   co_return co_await moments.Take(&former_, take);
 }
 
 Result<pb::ChunkRecord> ChunkMoment::Read(ChunkId chunk) const {
   if (const auto found = former_.find(chunk); found != former_.end()) return found->second;
-  return reader_.Read<pb::ChunkRecord>(ChunkKey(chunk));
+  return reader().Read<pb::ChunkRecord>(ChunkKey(chunk));
 }
 
 Status ChunkMoment::VisitHeld(Place* place, size_t most, Visit visit) const {
@@ -51,7 +51,7 @@ Status ChunkMoment::VisitHeld(Place* place, size_t most, Visit visit) const {
     }
     place->next = all;
   }
-  Cursor held(reader_, ScanRange(place->next, all.PrefixEnd()));
+  Cursor held(reader(), ScanRange(place->next, all.PrefixEnd()));
   for (; held.valid() && most > 0; held.Next(), --most) {
     if (held.key().empty() || held.key().numbers() != 2) return Unparsable(held.key());
     const ChunkId chunk(held.key().number(1));
@@ -63,6 +63,17 @@ Status ChunkMoment::VisitHeld(Place* place, size_t most, Visit visit) const {
   place->done = !held.valid();
   if (held.valid()) place->next = held.key();
   return {};
+}
+
+Status ChunkMoment::VisitAll(size_t most, FunctionRef<void(ChunkId, const pb::ChunkRecord&)> visit, bool* done) {
+  auto visit_if_unchanged = [&](ChunkId chunk, const pb::ChunkRecord& record) {
+    if (!former_.contains(chunk)) visit(chunk, record);
+  };
+  Status read = pass_->Run(visit_if_unchanged, most);
+  *done = pass_->done();
+  if (!*done) return read;
+  for (const auto& [chunk, record] : former_) visit(chunk, record);
+  return read;
 }
 
 }  // namespace shoal::meta

@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "common/proto/record.pb.h"
+#include "metaserver/db/chunk_pass.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/db/db_reader.h"
-#include "metaserver/db/held_snapshot.h"
 #include "metaserver/db/walk_thread.h"
 #include "metaserver/txn/applier.h"
 
@@ -41,8 +41,8 @@ class ChunkMoments final : public RecordWatcher {
   std::vector<FormerChunks*> noting_;
 };
 
-// Reads chunk records, singly or by server, as they were when Take was called. The reads block on LevelDB; Take does
-// not. Use from one thread at a time.
+// Reads chunk records, singly, by server or all of them, as they were when Take was called. The reads block on LevelDB;
+// Take does not. Use from one thread at a time.
 class ChunkMoment {
  public:
   using Visit = FunctionRef<Status(ChunkId, const pb::ChunkRecord&)>;
@@ -58,14 +58,16 @@ class ChunkMoment {
   Result<pb::ChunkRecord> Read(ChunkId chunk) const;
   // Visits about `most` further chunks that have a replica or part on `place->server`, and advances `place`.
   Status VisitHeld(Place* place, size_t most, Visit visit) const;
+  // Visits about `most` further chunks of all servers, and sets `done` after the last. If a record could not be parsed,
+  // the last call fails with kCorrupt.
+  Status VisitAll(size_t most, FunctionRef<void(ChunkId, const pb::ChunkRecord&)> visit, bool* done);
   // Returns a reader of the LevelDB snapshot, for records other than chunks. These may be slightly newer than the chunk
   // records that Read returns.
-  const DbReader& reader() const { return reader_; }
+  const DbReader& reader() const { return pass_->reader(); }
 
  private:
   FormerChunks former_;
-  std::optional<HeldSnapshot> snapshot_;
-  DbReader reader_;
+  std::optional<ChunkPass> pass_;  // holds the LevelDB snapshot, and the position of VisitAll
 };
 
 }  // namespace shoal::meta

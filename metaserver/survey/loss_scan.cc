@@ -19,7 +19,7 @@ Losses::Files SummaryOf(const std::set<ChunkUser>& files) {
 
 }  // namespace
 
-LossScan::LossScan(const ChunkContext& context, ChunkMoments& moments, const AbsentCount& absent, Counter& read,
+LossScan::LossScan(const ChunkContext& context, ChunkMoments& moments, const ChunkCount& absent, Counter& read,
                    std::vector<ChunkId> listed, BadCopies bad)
     : ChunkContext(context),
       moments_(moments),

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "metaserver/registry/health.h"
-#include "metaserver/survey/absent_count.h"
+#include "metaserver/survey/chunk_count.h"
 #include "metaserver/survey/chunk_users.h"
 #include "metaserver/txn/driver.h"
 
@@ -29,8 +29,8 @@ struct Losses {
   CopyCounts damage;
 };
 
-// Counts under-replicated, unavailable and lost chunks and their files, on a background thread. Starting from an
-// AbsentCount's totals, it examines the `listed` chunks and those that absent servers may have made unreadable. If the
+// Counts under-replicated, unavailable and lost chunks and their files, on a background thread. Starting from a
+// ChunkCount's totals, it examines the `listed` chunks and those that absent servers may have made unreadable. If the
 // in-memory list of the latter has overflowed, it scans all chunks of the absent servers. If the repair queue has
 // overflowed, it also scans the repair records in the database.
 // The result describes the moment of construction, so await the first Step without suspending in between. Namespace
@@ -39,7 +39,7 @@ class LossScan : ChunkContext {
  public:
   using BadCopies = std::deque<std::pair<InstanceId, BadCopy>>;
   // The chunks of the damaged replicas in `bad` are examined in addition to `listed`.
-  LossScan(const ChunkContext& context, ChunkMoments& moments, const AbsentCount& absent, Counter& read,
+  LossScan(const ChunkContext& context, ChunkMoments& moments, const ChunkCount& absent, Counter& read,
            std::vector<ChunkId> listed, BadCopies bad);
   bool done() const { return bad_.empty() && next_listed_ == listed_.size() && next_work_.empty() && places_.empty(); }
   // Examines the next batch of chunks. Returns database errors.
@@ -69,7 +69,7 @@ class LossScan : ChunkContext {
   ChunkMoments& moments_;
   Counter& read_;
   const Absences absences_;
-  // True if the AbsentCount was up to date on which servers are reachable when this scan was created.
+  // True if the ChunkCount was up to date on which servers are reachable when this scan was created.
   const bool counted_;
   std::optional<ClusterHealth> health_;
   ChunkMoment moment_;
