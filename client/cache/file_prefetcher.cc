@@ -93,7 +93,7 @@ bool FilePrefetcher::FollowsNeighbour(InodeId inode) const {
 
 bool FilePrefetcher::FollowsInListing(InodeId inode) {
   return std::ranges::any_of(latest_, [&](InodeId other) {
-    const std::vector<InodeId> next = ahead_.listings().After(other, kListedGap, true);
+    const std::vector<InodeId> next = ahead_.listings().After(other, kListedGap);
     return std::ranges::find(next, inode) != next.end();
   });
 }
@@ -106,13 +106,7 @@ std::vector<InodeId> FilePrefetcher::Guess(InodeId inode, bool guessed) {
   latest_.front() = inode;
   std::vector<InodeId> guesses;
   if (in_order_ >= kInOrder) {
-    guesses = ahead_.listings().After(inode, kListedReach, true);
-    if (guessed) return guesses;
-    // Some programs read all files of a directory before they descend into its subdirectories, so put those files
-    // first.
-    const std::vector<InodeId> beside = ahead_.listings().After(inode, kReach, false);
-    std::erase_if(guesses, [&](InodeId one) { return std::ranges::find(beside, one) != beside.end(); });
-    guesses.insert(guesses.begin(), beside.begin(), beside.end());
+    guesses = ahead_.listings().After(inode, kListedReach);
   } else if (near) {
     for (uint64_t step = 1; step <= kReach; ++step) {
       guesses.emplace_back(inode.value + step);

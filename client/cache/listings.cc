@@ -54,7 +54,7 @@ Listings::Place Listings::Find(InodeId file) {
           rest.first(std::min<size_t>(rest.size(), kLocatedAtOnce))};
 }
 
-std::vector<InodeId> Listings::After(InodeId file, size_t count, bool walk) {
+std::vector<InodeId> Listings::After(InodeId file, size_t count) {
   std::vector<InodeId> files;
   const Position* start = PositionOf(file);
   if (!start) return files;
@@ -62,14 +62,14 @@ std::vector<InodeId> Listings::After(InodeId file, size_t count, bool walk) {
   for (size_t steps = 0; files.size() < count && steps < count * kStepsPerFile; ++steps) {
     const std::vector<Entry>& entries = directories_.at(at.directory).entries;
     if (at.index == entries.size()) {
-      const Position* above = walk ? PositionOf(at.directory) : nullptr;
+      const Position* above = PositionOf(at.directory);
       if (!above) break;
       at = {above->directory, above->index + 1};
       continue;
     }
     const Entry& entry = entries[at.index++];
     if (S_ISREG(entry.type)) files.push_back(entry.inode);
-    else if (walk && directories_.contains(entry.inode)) at = {entry.inode, 0};
+    else if (directories_.contains(entry.inode)) at = {entry.inode, 0};
   }
   return files;
 }

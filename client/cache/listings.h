@@ -36,9 +36,9 @@ class Listings {
   // Remembers `page`, the answer to a READ_DIR that began at `cookie`.
   void Add(InodeId directory, uint64_t cookie, const DirPage& page);
   Place Find(InodeId file);
-  // Returns up to `count` regular files that follow `file` in its directory. With `walk`, follows the order of `grep
-  // -r` instead: down into each listed subdirectory, and up again at a directory's end.
-  std::vector<InodeId> After(InodeId file, size_t count, bool walk);
+  // Returns up to `count` regular files that follow `file` in the order of `grep -r`: down into each listed
+  // subdirectory, and up again at a directory's end.
+  std::vector<InodeId> After(InodeId file, size_t count);
 
  private:
   struct Directory {

@@ -76,10 +76,6 @@ Task<Result<DirPage>> MetadataPrefetcher::Read(const Cred& cred, pb::ReadDirRequ
   request.set_may_read(WantsLocations());
   Result<DirPage> page = co_await Ask(cred, request);
   if (page && request.with_attr() && !core_.IsVirtual(directory)) listings_.Add(directory, request.cookie(), *page);
-  if (page && request.with_attr() && !request.complete() && std::ranges::any_of(page->entries, LacksAttr)) {
-    lacking_ = std::move(request);
-    lacking_look_ups_ = 0;
-  }
   if (begins && page && page->end) {
     NoteBelow(*page);
     Continue(cred);
@@ -221,7 +217,6 @@ void MetadataPrefetcher::Continue(const Cred& cred) {
 // Recommends listing the whole directory only at power-of-two counts of lookups in it. So listing backs off where it
 // does not help, as when other clients keep changing the directory.
 bool MetadataPrefetcher::LooksUp(const Cred& cred, InodeId directory) {
-  if (!IsUseful()) LooksUpListed(cred, directory);
   if (!core_.leases.Find(directory) || core_.stopping) return false;
   if (look_ups_.size() > kMaxDirectories) look_ups_.clear();
   LookUps& so_far = look_ups_[directory];
@@ -267,14 +262,6 @@ void MetadataPrefetcher::LooksUpFar(const Cred& cred, InodeId directory, uint32_
   Continue(cred);
 }
 
-// After several lookups in a directory whose listing lacked attributes, fetches that page again with all of them.
-// Otherwise `ls -l` on files that another client has written would wait for one lease recall per file.
-void MetadataPrefetcher::LooksUpListed(const Cred& cred, InodeId directory) {
-  if (directory.value != lacking_.inode() || ++lacking_look_ups_ != kManyListed || core_.stopping) return;
-  last_look_up_ = Core::Now();
-  core_.tasks.Spawn(Complete(cred, std::exchange(lacking_, {})));
-}
-
 Task<void> MetadataPrefetcher::Complete(Cred cred, pb::ReadDirRequest request) {
   request.set_complete(true);
   Result<DirPage> cached = co_await Ask(cred, std::move(request));
@@ -288,7 +275,7 @@ void MetadataPrefetcher::Reads(const Cred& cred, InodeId file) {
   if (now - std::exchange(last_read_, now) < kInARow) reads_until_ = now + kInARow;
   if (unopened_ > 0) --unopened_;
   if (!Locate(cred, file)) return;
-  for (const InodeId next : listings_.After(file, kLocatedBeyond, true)) Locate(cred, next);
+  for (const InodeId next : listings_.After(file, kLocatedBeyond)) Locate(cred, next);
 }
 
 bool MetadataPrefetcher::WantsLocations() {

@@ -22,7 +22,6 @@ namespace shoal::client {
 // - When a program descends from one listing to the next, it lists sibling and child directories (unless
 //   Session::IsNear).
 // - After many removals or renames, it acquires the leases that let AsyncOperations do further ones without waiting.
-// - After lookups of names that were listed without attributes, it fetches the attributes of the rest of that page.
 // - When a program reads small files, it fetches the data locations of their neighbours in the listing, in batches. If
 //   another client has just written those files, its exclusive leases are recalled in batches too.
 //
@@ -73,7 +72,6 @@ class MetadataPrefetcher {
   Task<void> Fetch(Cred cred, InodeId directory, PagePtr page);
   bool AreLookedUp() const;
   void LooksUpFar(const Cred& cred, InodeId directory, uint32_t count);
-  void LooksUpListed(const Cred& cred, InodeId directory);
   Task<void> Complete(Cred cred, pb::ReadDirRequest request);
   void Step();
   bool GoesDown(InodeId directory);
@@ -102,10 +100,6 @@ class MetadataPrefetcher {
   size_t window_ = 0, left_ = 0;
   SteadyTime last_look_up_{};
   std::unordered_map<InodeId, LookUps> look_ups_;  // lookups sent to the metaserver, by directory
-  // The READ_DIR request for the last page whose entries lacked some attributes, and the number of lookups in that
-  // directory since. After several lookups, the page is fetched again with all attributes.
-  pb::ReadDirRequest lacking_;
-  uint32_t lacking_look_ups_ = 0;
 
   Listings listings_;
   SteadyTime last_read_{}, reads_until_{};
