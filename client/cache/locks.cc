@@ -256,10 +256,11 @@ Locks::File* Locks::Kept(InodeId inode) {
   const auto found = files_.find(inode);
   if (found == files_.end()) return nullptr;
   File& file = found->second;
-  const bool kept = file.since != 0 && BootNow() - file.used < kKeptLocksTerm &&
+  const bool kept = file.since != 0 && BootNow() - file.used < kLockDelegationTerm &&
                     core_.leases.OwnedSince(inode, file.since) && core_.session.connected() &&
                     !core_.session.Silent() && table_.HasFewer(inode, kMaxKept);
-  if (kept && BootNow() - file.used > kKeptLocksTerm / 2 && std::exchange(file.renewable, false) && !core_.stopping)
+  if (kept && BootNow() - file.used > kLockDelegationTerm / 2 && std::exchange(file.renewable, false) &&
+      !core_.stopping)
     core_.tasks.Spawn(Renew(inode, &file));
   return kept ? &file : nullptr;
 }
@@ -344,7 +345,8 @@ void Locks::Tick() {
   });
   const BootTime now = BootNow();
   for (auto it = files_.begin(); it != files_.end();) {
-    const bool over = it->second.under_way == 0 && now - it->second.used >= kKeptLocksTerm && !BeginReturn(it->first);
+    const bool over =
+        it->second.under_way == 0 && now - it->second.used >= kLockDelegationTerm && !BeginReturn(it->first);
     it = over ? files_.erase(it) : std::next(it);
   }
 }

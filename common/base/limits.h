@@ -40,7 +40,8 @@ inline constexpr Duration kServerLease = 5s;           // a chunkserver serves t
 inline constexpr Duration kServerLeaseMargin = 500ms;  // what the metaserver waits beyond
 inline constexpr Duration kSessionTimeout = 30s;
 inline constexpr Duration kNamesTerm = 1s;  // a silent client keeps others so long from names that it may have changed
-inline constexpr Duration kKeptLocksTerm = 1s;  // so long after it has asked for that a client may keep a file's locks
+inline constexpr Duration kLockDelegationTerm =
+    1s;  // so long after it has asked for that a client may keep a file's locks
 // So long after it has sent a request that was answered a client trusts its caches; with standby metaservers briefly.
 inline constexpr Duration UsualTrust(Duration session_timeout) { return session_timeout * 5 / 6; }
 inline constexpr Duration kBriefTrust = 3s;

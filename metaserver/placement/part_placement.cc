@@ -103,8 +103,10 @@ std::vector<const PlacementCandidate*> PartSites::Takers(const std::vector<Place
   }
   // Rebuilding a part reads the chunk's other parts, so avoid servers that can't connect to their servers (`others`),
   // unless that leaves no candidate.
-  auto is_apart = [&](const auto* c) { return std::ranges::find_first_of(c->apart, others) != c->apart.end(); };
-  if (!std::ranges::all_of(takers, is_apart)) std::erase_if(takers, is_apart);
+  auto is_partitioned = [&](const auto* c) {
+    return std::ranges::find_first_of(c->partitioned, others) != c->partitioned.end();
+  };
+  if (!std::ranges::all_of(takers, is_partitioned)) std::erase_if(takers, is_partitioned);
   return takers;
 }
 

@@ -44,13 +44,13 @@ struct PlacementCandidate {
   ServerId server;
   std::string rack;
   std::string host;
-  uint64_t capacity = 0;          // bytes, of the directories that work
-  uint64_t free = 0;              // bytes, less what was promised since its last report
-  uint64_t best_disk = 0;         // free bytes of its emptiest directory
-  uint32_t load = 0;              // requests in work at its last report
-  uint64_t latest = 0;            // rises with each new replica that it gets: the lowest has the next turn
-  std::vector<ServerId> apart{};  // it can't work with these in one chain
-  bool other_class = false;       // than the chunk wants
+  uint64_t capacity = 0;                // bytes, of the directories that work
+  uint64_t free = 0;                    // bytes, less what was promised since its last report
+  uint64_t best_disk = 0;               // free bytes of its emptiest directory
+  uint32_t load = 0;                    // requests in work at its last report
+  uint64_t latest = 0;                  // rises with each new replica that it gets: the lowest has the next turn
+  std::vector<ServerId> partitioned{};  // it can't work with these in one chain
+  bool other_class = false;             // than the chunk wants
 };
 
 // Below this a directory takes no new replicas: what is left belongs to the replicas that are there.

@@ -89,7 +89,8 @@ class Placer::Chain {
     if (server == without_ || IsAmong(holders_, server)) return false;
     std::optional<PlacementCandidate> candidate = facts_.candidate(server);
     if (!candidate || std::min(candidate->free, candidate->best_disk) <= room_) return false;
-    if (std::ranges::any_of(holders_, [&](ServerId holder) { return facts_.apart(holder, server); })) return false;
+    if (std::ranges::any_of(holders_, [&](ServerId holder) { return facts_.partitioned(holder, server); }))
+      return false;
     offers_.emplace_back(*std::move(candidate), drawn_);
     return true;
   }
@@ -196,7 +197,7 @@ std::vector<ServerId> Placer::Replicas(const Facts& facts, const std::vector<Ser
   // Too few servers were found, perhaps because a chosen server can't connect to the remaining candidates. So retry,
   // each time without one chosen server that has a broken link.
   for (const ServerId server : chosen) {
-    if (std::ranges::none_of(ids_, [&](ServerId other) { return facts.apart(server, other); })) continue;
+    if (std::ranges::none_of(ids_, [&](ServerId other) { return facts.partitioned(server, other); })) continue;
     std::vector<ServerId> others = pick(server);
     if (others.size() > chosen.size()) return others;
   }
@@ -229,9 +230,9 @@ std::vector<ServerId> PlaceReplicas(const std::vector<PlacementCandidate>& all, 
   Placer placer;
   placer.Update(sites);
   const auto candidate = [&](ServerId id) { return by_id.contains(id) ? std::optional(*by_id.at(id)) : std::nullopt; };
-  const auto shuns = [&](ServerId a, ServerId b) { return by_id.contains(a) && IsAmong(by_id.at(a)->apart, b); };
-  const auto apart = [&](ServerId a, ServerId b) { return shuns(a, b) || shuns(b, a); };
-  return placer.Replicas({candidate, apart}, existing, count, kWanted, rng);
+  const auto shuns = [&](ServerId a, ServerId b) { return by_id.contains(a) && IsAmong(by_id.at(a)->partitioned, b); };
+  const auto partitioned = [&](ServerId a, ServerId b) { return shuns(a, b) || shuns(b, a); };
+  return placer.Replicas({candidate, partitioned}, existing, count, kWanted, rng);
 }
 
 }  // namespace shoal

@@ -24,10 +24,10 @@ class Placer {
   // Callbacks for the servers' current state.
   struct Facts {
     // Returns a server's state. With nullopt the server is not chosen, and its existing replica does not count toward
-    // the rack and host spread. The result's `apart` field is ignored.
+    // the rack and host spread. The result's `partitioned` field is ignored.
     std::function<std::optional<PlacementCandidate>(ServerId)> candidate;
     // Returns whether two servers can't connect to each other.
-    std::function<bool(ServerId, ServerId)> apart;
+    std::function<bool(ServerId, ServerId)> partitioned;
   };
   // The requirements for a server that gets an erasure-coded part, besides being on a machine with no other part.
   struct PartNeeds {

@@ -25,7 +25,7 @@ std::optional<Error> WhyLeftOut(RollCall::Role role) {
     case RollCall::Role::kFailed: return Error{ErrorCode::kIo, "its disk has failed"};
     case RollCall::Role::kStarved: return Error{ErrorCode::kOverloaded, "its server can't open files"};
     case RollCall::Role::kImpaired: return Error{ErrorCode::kUnavailable, "its server does not get its work done"};
-    case RollCall::Role::kApart:
+    case RollCall::Role::kPartitioned:
       return Error{ErrorCode::kUnavailable, "it and another member can't connect to each other"};
     default: return std::nullopt;
   }
@@ -135,7 +135,7 @@ Task<void> Recovery::AwaitVerdicts(const Plan* plan) {
     BootTime reported{0};
     for (const Member& other : plan->members) {
       const ServerId to(m.replica.server()), from(other.replica.server());
-      staying += other.outcome == Outcome::kFrozen && (from == to || !reach.Apart(from, to));
+      staying += other.outcome == Outcome::kFrozen && (from == to || !reach.ArePartitioned(from, to));
       reported = std::max(reported, reach.ReportedSince(from, to));
     }
     const bool crowds_out = m.outcome == Outcome::kFrozen && staying < servers_.MinCopies(plan->record.copies());
@@ -174,7 +174,8 @@ MemberFacts Recovery::FactsOf(const Plan& plan, const Member& member) const {
       .applied = frozen.applied()};
   if (frozen.has_table_digest()) facts.digest = frozen.table_digest();
   for (size_t i = 0; !servers_.reach().all_well() && i < std::min<size_t>(plan.members.size(), 64); ++i) {
-    if (servers_.reach().Apart(server, ServerId(plan.members[i].replica.server()))) facts.apart |= uint64_t{1} << i;
+    if (servers_.reach().ArePartitioned(server, ServerId(plan.members[i].replica.server())))
+      facts.partitioned |= uint64_t{1} << i;
   }
   if (member.outcome == Outcome::kBad) facts.answer = Answer::kBad;
   if (member.outcome == Outcome::kStuck) facts.answer = Answer::kStuck;
@@ -198,7 +199,7 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
   uint32_t must_stay = servers_.MinCopies(plan->record.copies());
   // Replicas that can't connect to each other can't be written together, so some must be excluded. Repair can then
   // replace them, so lower `must_stay` by the number of other servers that could take a new copy.
-  if (std::ranges::any_of(facts, &MemberFacts::apart))
+  if (std::ranges::any_of(facts, &MemberFacts::partitioned))
     must_stay -= static_cast<uint32_t>(PlaceNeeded(servers_, HoldersOf(plan->record), must_stay - 1).size());
   RollCall call = CallRoll(facts, plan->record.written(), must_stay, plan->accept_old);
   auto wait = [&](std::string_view why) {

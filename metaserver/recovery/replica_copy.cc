@@ -38,8 +38,9 @@ bool Copier::ChooseSource(uint32_t preferred, ReplicaCopy* copy) {
   std::ranges::stable_partition(live, [&](const auto* r) { return !servers_.IsImpaired(r->server()); });
   std::ranges::stable_partition(live, [&](const auto* r) { return !damage_.IsBad(InstanceId(r->instance())); });
   if (copy->target && !servers_.reach().all_well()) {
-    std::ranges::stable_partition(
-        live, [&](const auto* r) { return !servers_.reach().Apart(ServerId(r->server()), ServerId(copy->target)); });
+    std::ranges::stable_partition(live, [&](const auto* r) {
+      return !servers_.reach().ArePartitioned(ServerId(r->server()), ServerId(copy->target));
+    });
   }
   copy->source_server = live[0]->server();
   copy->source = InstanceId(live[0]->instance());

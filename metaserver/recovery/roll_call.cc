@@ -30,7 +30,7 @@ class Roll {
     for (size_t i = 0; i < members_.size(); ++i) {
       if (Stays(i) && members_[i].failed && i != source) call_.roles[i] = Role::kFailed;
     }
-    if (source) LeaveOutApart(*source);
+    if (source) LeaveOutPartitioned(*source);
     call_.await_others = call_.verdict == Verdict::kRaise && AwaitWitness(members_[*source]);
     if (call_.await_others && members_[*source].torn) call_.verdict = Verdict::kAwaitWitness;
     call_.refuse_torn = call_.verdict == Verdict::kRaise && written_ && !accept_old_ && !call_.await_others &&
@@ -48,7 +48,7 @@ class Roll {
     return static_cast<size_t>(std::ranges::count_if(members_, is));
   }
   bool Stays(size_t i) const { return call_.roles[i] == Role::kStays; }
-  bool AreApart(size_t a, size_t b) const { return b < 64 && (members_[a].apart >> b & 1) != 0; }
+  bool ArePartitioned(size_t a, size_t b) const { return b < 64 && (members_[a].partitioned >> b & 1) != 0; }
 
   // Returns whether the replica has every acknowledged write and can accept more.
   bool IsSound(const MemberFacts& m) const {
@@ -76,7 +76,8 @@ class Roll {
              other.version == m.version && other.suspect == m.suspect;
     });
     size_t reached = 0;
-    for (size_t j = 0; j < members_.size(); ++j) reached += members_[j].answer != Answer::kFrozen || !AreApart(i, j);
+    for (size_t j = 0; j < members_.size(); ++j)
+      reached += members_[j].answer != Answer::kFrozen || !ArePartitioned(i, j);
     // If too few replicas have free disk space (`cramped`), prefer as the source the replica on a full disk with the
     // fewest writes. With another source, that replica would have to copy writes for which it has no space, and might
     // be lost.
@@ -183,14 +184,15 @@ class Roll {
 
   // Excludes replicas that can't connect to one that stays, since no write could pass through both. Does nothing if
   // fewer than min_copies_ would remain.
-  void LeaveOutApart(size_t source) {
-    std::vector<size_t> kept{source}, apart;
+  void LeaveOutPartitioned(size_t source) {
+    std::vector<size_t> kept{source}, partitioned;
     for (size_t i = 0; i < members_.size(); ++i) {
       if (i == source || !Stays(i)) continue;
-      (std::ranges::any_of(kept, [&](size_t other) { return AreApart(i, other); }) ? apart : kept).push_back(i);
+      (std::ranges::any_of(kept, [&](size_t other) { return ArePartitioned(i, other); }) ? partitioned : kept)
+          .push_back(i);
     }
     if (kept.size() < min_copies_) return;
-    for (size_t i : apart) call_.roles[i] = Role::kApart;
+    for (size_t i : partitioned) call_.roles[i] = Role::kPartitioned;
   }
 
   const std::span<const MemberFacts> members_;

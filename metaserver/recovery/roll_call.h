@@ -36,7 +36,7 @@ struct MemberFacts {
   // server's data directories have not been replaced or rolled back since the chunk was created.
   bool perishable = false;
   // Bit i is set if this replica's server and the server of the chunk's replica i can't connect to each other.
-  uint64_t apart = 0;
+  uint64_t partitioned = 0;
   // The fields below are the server's answer to the request to stop writes (FreezeReplicaResponse), and are valid only
   // for kFrozen. `suspect`: the replica may be an old copy. `in_doubt`: it may have lost unsynced writes. Both are
   // false if `verified` is set.
@@ -75,7 +75,7 @@ struct RollCall {
     // are half-written or corrupt.
     kAwaitWitness,
   };
-  enum class Role { kStays, kDead, kBad, kMissing, kFailed, kStarved, kImpaired, kApart };
+  enum class Role { kStays, kDead, kBad, kMissing, kFailed, kStarved, kImpaired, kPartitioned };
 
   Verdict verdict = Verdict::kNoReplica;
   size_t source = 0;

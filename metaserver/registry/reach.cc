@@ -77,7 +77,7 @@ bool Reach::SetProbed(std::map<ServerId, Servers> failing) {
   return better;
 }
 
-bool Reach::Apart(ServerId a, ServerId b) const {
+bool Reach::ArePartitioned(ServerId a, ServerId b) const {
   auto says = [this](ServerId from, ServerId to) {
     const auto known = by_server_.find(from), probed = probed_.find(from);
     return (known != by_server_.end() && known->second.contains(to)) ||

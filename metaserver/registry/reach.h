@@ -44,7 +44,7 @@ class Reach {
   bool all_well() const {
     return probed_.empty() && by_server_.empty() && by_session_.empty() && by_metaserver_.empty() && !mixed();
   }
-  bool Apart(ServerId a, ServerId b) const;
+  bool ArePartitioned(ServerId a, ServerId b) const;
   // For each server at either end of a broken link, the other ends. Omits links that fail only because a server has a
   // loopback address.
   using BrokenLinks = std::map<ServerId, std::set<ServerId>>;

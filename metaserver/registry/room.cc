@@ -44,9 +44,11 @@ std::vector<uint64_t> SureRooms(const Chunkservers& chunkservers) {
   std::vector<uint64_t> rooms;
   rooms.reserve(live.size());
   for (const ServerEntry* entry : live) {
-    auto is_apart = [&](const ServerEntry* other) { return !all_well && other && reach.Apart(entry->id, other->id); };
+    auto is_partitioned = [&](const ServerEntry* other) {
+      return !all_well && other && reach.ArePartitioned(entry->id, other->id);
+    };
     if (entry->impairment != Impairment::kNone || reach.IsCutOff(entry->id) || kept_out.contains(entry->id) ||
-        is_apart(first) || is_apart(elsewhere) || is_apart(hidden))
+        is_partitioned(first) || is_partitioned(elsewhere) || is_partitioned(hidden))
       continue;
     if (const auto ends = broken.find(entry->id); ends != broken.end())
       kept_out.insert(ends->second.begin(), ends->second.end());
@@ -101,7 +103,9 @@ std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<
     if (std::ranges::none_of(entry->disks, takes)) continue;
     if (chosen.size() >= count || !last_resort || !HasRoomForNew(*entry) || chunkservers.reach().IsCutOff(entry->id))
       continue;
-    auto clashes = [&](ServerId other) { return other == entry->id || chunkservers.reach().Apart(entry->id, other); };
+    auto clashes = [&](ServerId other) {
+      return other == entry->id || chunkservers.reach().ArePartitioned(entry->id, other);
+    };
     if (std::ranges::none_of(existing, clashes) && std::ranges::none_of(chosen, clashes)) chosen.push_back(entry->id);
   }
   return chosen;

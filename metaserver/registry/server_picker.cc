@@ -13,12 +13,12 @@ bool ServerPicker::Takes(const ServerEntry& entry, BootTime now) const {
 
 // Returns whether the two servers can't connect to each other. Ignores the links of an impaired server (running, but
 // unusable for others): nobody reaches it, and the new copy is meant to replace its replica.
-bool ServerPicker::AreApart(ServerId a, ServerId b) const {
+bool ServerPicker::ArePartitioned(ServerId a, ServerId b) const {
   auto is_impaired = [this](ServerId server) {
     const ServerEntry* entry = registry_.Find(server);
     return entry && entry->impairment != Impairment::kNone;
   };
-  return a != b && reach_.Apart(a, b) && !is_impaired(a) && !is_impaired(b);
+  return a != b && reach_.ArePartitioned(a, b) && !is_impaired(a) && !is_impaired(b);
 }
 
 std::optional<PlacementCandidate> ServerPicker::Candidate(ServerId server, BootTime now, std::string_view storage_class,
@@ -39,13 +39,13 @@ std::vector<PlacementCandidate> ServerPicker::Candidates(BootTime now, std::stri
     if (reach_.IsHidden(id)) hidden.push_back(id);
   }
   for (PlacementCandidate& c : candidates) {
-    auto add_apart = [&](const auto& others) {
+    auto add_partitioned = [&](const auto& others) {
       for (const ServerId other : others) {
-        if (AreApart(other, c.server)) c.apart.push_back(other);
+        if (ArePartitioned(other, c.server)) c.partitioned.push_back(other);
       }
     };
-    add_apart(reach_.IsHidden(c.server) ? all : hidden);
-    if (const auto ends = broken.find(c.server); ends != broken.end()) add_apart(ends->second);
+    add_partitioned(reach_.IsHidden(c.server) ? all : hidden);
+    if (const auto ends = broken.find(c.server); ends != broken.end()) add_partitioned(ends->second);
   }
   return candidates;
 }
@@ -59,7 +59,7 @@ std::vector<PlacementCandidate> ServerPicker::CandidatesAmong(const std::vector<
     std::optional<PlacementCandidate> candidate = Candidate(server, now, storage_class, allowed);
     if (!candidate) continue;
     for (const ServerId other : servers) {
-      if (AreApart(server, other)) candidate->apart.push_back(other);
+      if (ArePartitioned(server, other)) candidate->partitioned.push_back(other);
     }
     candidates.push_back(*std::move(candidate));
   }
@@ -76,8 +76,9 @@ bool ServerPicker::HasCandidates(size_t count, BootTime now, const ServerFilter&
 
 bool ServerPicker::CanTakeChain(const std::vector<ServerId>& chain, BootTime now, const ServerFilter& allowed) const {
   const std::vector<PlacementCandidate> candidates = CandidatesAmong(chain, now, {}, allowed);
-  return candidates.size() == chain.size() &&
-         std::ranges::all_of(candidates, [](const PlacementCandidate& c) { return HasRoom(c) && c.apart.empty(); });
+  return candidates.size() == chain.size() && std::ranges::all_of(candidates, [](const PlacementCandidate& c) {
+           return HasRoom(c) && c.partitioned.empty();
+         });
 }
 
 const Placer& ServerPicker::PlacerAt(BootTime now) const {
@@ -95,7 +96,7 @@ const Placer& ServerPicker::PlacerAt(BootTime now) const {
 
 Placer::Facts ServerPicker::FactsAt(BootTime now, const ServerFilter& allowed) const {
   return {[this, now, &allowed](ServerId server) { return Candidate(server, now, {}, allowed); },
-          [this](ServerId a, ServerId b) { return AreApart(a, b); }};
+          [this](ServerId a, ServerId b) { return ArePartitioned(a, b); }};
 }
 
 std::vector<ServerId> ServerPicker::Place(const std::vector<ServerId>& existing, size_t count,

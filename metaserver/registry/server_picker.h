@@ -17,13 +17,13 @@ class ServerPicker {
   ServerPicker(const ServerRegistry& registry, const Reach& reach) : registry_(registry), reach_(reach) {}
 
   // Returns `server` as a placement candidate, or nullopt if it is not allowed or accepts no new replicas for a reason
-  // other than space. Does not fill `apart`, the list of servers that it can't connect to.
+  // other than space. Does not fill `partitioned`, the list of servers that it can't connect to.
   std::optional<PlacementCandidate> Candidate(ServerId server, BootTime now, std::string_view storage_class = {},
                                               const ServerFilter& allowed = {}) const;
   // Returns all servers that accept new replicas. Iterates over the whole registry.
   std::vector<PlacementCandidate> Candidates(BootTime now, std::string_view storage_class = {}) const;
-  // Returns those of `servers` that accept new replicas, in the same order. Each one's `apart` (the servers that it
-  // can't connect to) lists only members of `servers`.
+  // Returns those of `servers` that accept new replicas, in the same order. Each one's `partitioned` (the servers that
+  // it can't connect to) lists only members of `servers`.
   std::vector<PlacementCandidate> CandidatesAmong(const std::vector<ServerId>& servers, BootTime now,
                                                   std::string_view storage_class = {},
                                                   const ServerFilter& allowed = {}) const;
@@ -56,7 +56,7 @@ class ServerPicker {
 
  private:
   bool Takes(const ServerEntry& entry, BootTime now) const;
-  bool AreApart(ServerId a, ServerId b) const;
+  bool ArePartitioned(ServerId a, ServerId b) const;
   Placer::Facts FactsAt(BootTime now, const ServerFilter& allowed) const;  // the result must not outlive `allowed`
   const Placer& PlacerAt(BootTime now) const;
 

@@ -116,7 +116,7 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
   if (response.keep()) {
     response.set_renewable(true);
     keepers_[inode] = session;
-    sessions_.Find(session)->ends_after = Now() + kKeptLocksTerm;
+    sessions_.Find(session)->ends_after = Now() + kLockDelegationTerm;
   }
   co_return TxnId();
 }
@@ -189,7 +189,7 @@ Task<Status> LockOps::AwaitTable(SessionId session, InodeId inode, SteadyTime de
 
 // Nothing is recalled for it: looking must not cost a silent client its session.
 Task<void> LockOps::AwaitKeepers(InodeId inode) {
-  const SteadyTime overdue = Now() + 2 * kKeptLocksTerm;
+  const SteadyTime overdue = Now() + 2 * kLockDelegationTerm;
   ++listing_;
   while ((inode ? IsKept(inode) : !keepers_.empty()) && Now() < overdue && !background_.stopping())
     co_await background_.WaitForChange();
@@ -208,7 +208,7 @@ Task<Result<TxnId>> LockOps::ReturnLocks(CallInfo, const pb::ReturnLocksRequest&
   if (request.renew()) {
     response.set_alone(sessions_.IsOnlyUser(session, inode));
     response.set_renewed(MayKeep(session, inode));
-    if (response.renewed()) sessions_.Find(session)->ends_after = Now() + kKeptLocksTerm;
+    if (response.renewed()) sessions_.Find(session)->ends_after = Now() + kLockDelegationTerm;
     co_return TxnId();
   }
   keepers_.erase(inode);

@@ -71,7 +71,7 @@ Task<Status> Sessions::LoadSessions() {
     Session* session = Add(SessionId(found.key.number(0)), record);
     session->resumed = false;
     session->leases_void = record.leases_void();
-    session->ends_after = Now() + kKeptLocksTerm;  // its client may not have noticed the restart
+    session->ends_after = Now() + kLockDelegationTerm;  // its client may not have noticed the restart
     ++unresumed_;
     for (const auto& loaded : on_loaded_) loaded(session->id);
     return {};

@@ -16,7 +16,7 @@ constexpr uint64_t kOwner = 1, kOther = 2;
 
 LockRange Byte(uint64_t at) { return {at, at, true, 7}; }
 
-class KeptLocks : public testing::Test {
+class DelegatedLocks : public testing::Test {
  protected:
   void SetUp() override { NewFile("first"); }
   void TearDown() override { CloseFile(); }
@@ -70,7 +70,7 @@ class KeptLocks : public testing::Test {
   HandlePtr file;
 };
 
-TEST_F(KeptLocks, CostNoRequests) {
+TEST_F(DelegatedLocks, CostNoRequests) {
   for (int i = 0; i < 500; ++i) {
     ASSERT_EQ(Lock(keeper, kOwner, Byte(1)), ErrorCode::kOk);
     ASSERT_EQ(Lock(keeper, kOther, Byte(1)), ErrorCode::kWouldBlock);
@@ -79,12 +79,12 @@ TEST_F(KeptLocks, CostNoRequests) {
   EXPECT_LE(Calls("SET_LOCK"), 30u) << "of 1500; one more for each second";
 }
 
-TEST_F(KeptLocks, AreSeenByWhoLocks) {
+TEST_F(DelegatedLocks, AreSeenByWhoLocks) {
   KeepAndChange();
   ExpectOthersSeeIt();
 }
 
-TEST_F(KeptLocks, AreSeenByWhoAsks) {
+TEST_F(DelegatedLocks, AreSeenByWhoAsks) {
   KeepAndChange();
   const auto found = other.Run(other.engine().GetLock(other.cred(), inode, kOwner, {0, 9, true, 0}));
   ASSERT_TRUE(found && *found);
@@ -92,14 +92,14 @@ TEST_F(KeptLocks, AreSeenByWhoAsks) {
   EXPECT_EQ((*found)->pid, 7u);
 }
 
-TEST_F(KeptLocks, AreNotKeptBesideThoseOfAnotherClient) {
+TEST_F(DelegatedLocks, AreNotKeptBesideThoseOfAnotherClient) {
   ASSERT_EQ(Lock(other, kOwner, Byte(5)), ErrorCode::kOk);
   for (int i = 0; i < 20; ++i) ASSERT_EQ(Lock(keeper, kOwner, Byte(1)), ErrorCode::kOk);
   EXPECT_EQ(Calls("SET_LOCK"), 21u);
   EXPECT_EQ(Lock(keeper, kOwner, Byte(5)), ErrorCode::kWouldBlock);
 }
 
-TEST_F(KeptLocks, GoBackSoonAndThenNobodyWaitsForTheirHolder) {
+TEST_F(DelegatedLocks, GoBackSoonAndThenNobodyWaitsForTheirHolder) {
   KeepAndChange();
   const uint64_t before = Calls("RETURN_LOCKS");
   ASSERT_TRUE(Eventually([&] { return Calls("RETURN_LOCKS") > before; }));
@@ -109,7 +109,7 @@ TEST_F(KeptLocks, GoBackSoonAndThenNobodyWaitsForTheirHolder) {
   relay.Heal();
 }
 
-TEST_F(KeptLocks, StayWhileTheyAreInUse) {
+TEST_F(DelegatedLocks, StayWhileTheyAreInUse) {
   KeepAndChange();
   const uint64_t asked = Calls("SET_LOCK"), renewed = Calls("RETURN_LOCKS");
   ASSERT_TRUE(Eventually(
@@ -118,20 +118,20 @@ TEST_F(KeptLocks, StayWhileTheyAreInUse) {
   ExpectOthersSeeIt();
 }
 
-TEST_F(KeptLocks, SurviveARestartOfTheMetaserver) {
+TEST_F(DelegatedLocks, SurviveARestartOfTheMetaserver) {
   KeepAndChange();
   cluster.StopMeta();
   cluster.StartMeta();
   ExpectOthersSeeIt();
 }
 
-TEST_F(KeptLocks, SurviveANewConnection) {
+TEST_F(DelegatedLocks, SurviveANewConnection) {
   KeepAndChange();
   relay.Heal();
   ExpectOthersSeeIt();
 }
 
-TEST_F(KeptLocks, AReturnWhoseAnswerIsLostIsDoneOnce) {
+TEST_F(DelegatedLocks, AReturnWhoseAnswerIsLostIsDoneOnce) {
   KeepAndChange();
   const uint64_t before = Calls("RETURN_LOCKS");
   relay.LoseAnswers();
@@ -142,7 +142,7 @@ TEST_F(KeptLocks, AReturnWhoseAnswerIsLostIsDoneOnce) {
   EXPECT_EQ(Lock(other, kOwner, Byte(2)), ErrorCode::kWouldBlock);
 }
 
-TEST_F(KeptLocks, AProgramOfTheSameClientWaitsItsTurn) {
+TEST_F(DelegatedLocks, AProgramOfTheSameClientWaitsItsTurn) {
   KeepAndChange();
   const uint64_t before = Calls("RETURN_LOCKS");
   std::future<ErrorCode> waiting = Wait(keeper, kOther, Byte(2), 1);
@@ -153,7 +153,7 @@ TEST_F(KeptLocks, AProgramOfTheSameClientWaitsItsTurn) {
   EXPECT_EQ(Lock(keeper, kOwner, Byte(2)), ErrorCode::kWouldBlock);
 }
 
-TEST_F(KeptLocks, AWaitIsCancelledWhileTheyGoBack) {
+TEST_F(DelegatedLocks, AWaitIsCancelledWhileTheyGoBack) {
   KeepAndChange();
   const uint64_t before = Calls("RETURN_LOCKS");
   relay.LoseAnswers();
@@ -165,7 +165,7 @@ TEST_F(KeptLocks, AWaitIsCancelledWhileTheyGoBack) {
   EXPECT_EQ(waiting.get(), ErrorCode::kInterrupted);
 }
 
-TEST_F(KeptLocks, AWaitIsCancelledWhileTheyAreRecalled) {
+TEST_F(DelegatedLocks, AWaitIsCancelledWhileTheyAreRecalled) {
   KeepAndChange();
   Counter& recalls = cluster.meta().metrics().counter("shoal_metaserver_lease_recalls_total", "");
   const uint64_t recalled = recalls.value();
@@ -178,7 +178,7 @@ TEST_F(KeptLocks, AWaitIsCancelledWhileTheyAreRecalled) {
   EXPECT_EQ(waiting.get(), ErrorCode::kInterrupted);
 }
 
-TEST_F(KeptLocks, ACallEndsWithTheTimeoutWhileTheyCannotGoBack) {
+TEST_F(DelegatedLocks, ACallEndsWithTheTimeoutWhileTheyCannotGoBack) {
   Client impatient(cluster, 2s);
   HandlePtr own = impatient.Create("own");
   impatient.Write(*own, 0, "data");
@@ -218,7 +218,7 @@ TEST(LostLocks, DoNotPushOutThoseOfTheNextSession) {
 }
 
 // Whoever decides, each answer is that of one table.
-TEST_F(KeptLocks, AnswerAsOneTableDoes) {
+TEST_F(DelegatedLocks, AnswerAsOneTableDoes) {
   std::mt19937_64 random(1);
   int steps = 0;
   for (int round = 0; round < 30 && !HasFailure(); ++round) {

@@ -59,8 +59,8 @@ TEST(Placement, NeverTwoThatAreApart) {
   std::mt19937_64 rng(1);
   std::vector<PlacementCandidate> all{Server(1, "", "a"), Server(2, "", "b"), Server(3, "", "c"), Server(4, "", "d")};
   auto part = [&](size_t one, size_t other) {
-    all[one].apart.push_back(all[other].server);
-    all[other].apart.push_back(all[one].server);
+    all[one].partitioned.push_back(all[other].server);
+    all[other].partitioned.push_back(all[one].server);
   };
   part(0, 1);
   for (int round = 0; round < 100; ++round) {

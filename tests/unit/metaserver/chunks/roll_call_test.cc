@@ -78,7 +78,7 @@ const char* WrongRoles(const Members& all, bool written, uint32_t min_copies, co
     if (call.roles[i] == Role::kStays) {
       if (!usable) return "only what is frozen and usable stays";
     } else if (usable || m.answer == Answer::kStuck) {
-      if (!m.starved && !m.impaired && m.apart == 0) return "nobody is left out without a reason";
+      if (!m.starved && !m.impaired && m.partitioned == 0) return "nobody is left out without a reason";
       if (staying < min_copies) return "a live replica is left out only while min-copies stay";
     }
   }
@@ -198,7 +198,7 @@ TEST(RollCall, EveryWayToBeApart) {
     Members all(3);
     for (size_t i = 0; i < 3; ++i) {
       const size_t a = (i + 1) % 3, b = (i + 2) % 3;
-      if (cuts >> i & 1) all[a].apart |= 1u << b, all[b].apart |= 1u << a;
+      if (cuts >> i & 1) all[a].partitioned |= 1u << b, all[b].partitioned |= 1u << a;
     }
     EXPECT_STREQ(Wrong(all, true, 2), nullptr) << cuts;
     const auto staying = std::ranges::count(CallRoll(all, true, 2).roles, Role::kStays);
