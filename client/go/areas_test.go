@@ -13,7 +13,7 @@ import (
 
 func errorOf[T any](_ T, err error) error { return err }
 
-// dropSnapshots lets the test's directory be removed.
+// dropSnapshots deletes all snapshots of dir, since they would keep the test's cleanup from removing it.
 func dropSnapshots(t *testing.T, files *FS, dir string) {
 	all, err := files.Snapshots(dir)
 	must(t, err)
@@ -96,7 +96,8 @@ func TestSchedule(t *testing.T) {
 	files, err := Connect(nil)
 	must(t, err)
 	defer files.Close()
-	must(t, files.MkdirAll("scheduled", 0o755)) // it stays, since a snapshot of it may be under way
+	// This directory is never removed, since a scheduled snapshot of it may be under way when the test ends.
+	must(t, files.MkdirAll("scheduled", 0o755))
 	expectError(t, files.SetSnapshotSchedule("scheduled", Schedule{time.Millisecond, time.Hour}), fs.ErrInvalid)
 	for _, wanted := range []Schedule{{time.Hour, 24 * time.Hour}, {}} {
 		must(t, files.SetSnapshotSchedule("scheduled", wanted))

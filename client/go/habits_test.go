@@ -113,7 +113,8 @@ func TestExtendedAttributes(t *testing.T) {
 	expectError(t, files.Setxattr("f", "user.colour", nil, XattrReplace), syscall.ENODATA)
 }
 
-// Write beside it, rename, sync the directory.
+// The usual way to replace a file must work: write a temporary file in the same directory, rename it, and sync the
+// directory.
 func TestReplacesAFileDurably(t *testing.T) {
 	files := connect(t)
 	dir, err := files.MkdirTemp("", "work")
@@ -131,7 +132,7 @@ func TestReplacesAFileDurably(t *testing.T) {
 	must(t, parent.Sync())
 	expect(t, text(t, files, dir+"/f"), "new")
 
-	// It stays the directory that was opened.
+	// The handle must still refer to the directory after that is renamed and a file takes its old name.
 	opened, err := parent.Stat()
 	must(t, err)
 	must(t, files.Rename(dir, "moved"))
@@ -155,7 +156,7 @@ func TestAFileKeepsItsFS(t *testing.T) {
 		runtime.SetFinalizer(sub.(*FS).connection, func(c *connection) { c.forgotten(); close(collected) })
 		return file
 	}()
-	for i := 0; i < 5; i++ { // each time until finalizers have run
+	for i := 0; i < 5; i++ { // each round collects garbage, and waits until a finalizer has run
 		ran := make(chan bool)
 		runtime.SetFinalizer(new([64]byte), func(*[64]byte) { close(ran) })
 		runtime.GC()

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// What package os and an FS both do.
+// system has the calls that package os and Shoal's FS share, so that a test can run them on both and compare.
 type system interface {
 	open(name string, flags int, mode fs.FileMode) (openFile, error)
 	Stat(name string) (fs.FileInfo, error)
@@ -38,7 +38,7 @@ type system interface {
 	Removexattr(name, attribute string) error
 }
 
-// What os.File and File both do.
+// openFile has the methods that os.File and Shoal's File share.
 type openFile interface {
 	fs.ReadDirFile
 	io.WriteSeeker
@@ -57,7 +57,7 @@ func (c cluster) open(name string, flags int, mode fs.FileMode) (openFile, error
 	return c.OpenFile(name, flags, mode)
 }
 
-// A local directory, with a slash at its end.
+// local implements system with package os. Its value is the path of a local directory, ending in a slash.
 type local string
 
 func (l local) at(name string) string { return string(l) + name }
@@ -81,7 +81,8 @@ func (l local) Chmod(n string, m fs.FileMode) error               { return os.Ch
 func (l local) Chtimes(n string, a, m time.Time) error            { return os.Chtimes(l.at(n), a, m) }
 func (l local) Truncate(n string, size int64) error               { return os.Truncate(l.at(n), size) }
 
-// The directory stands for the root in targets, too. An FS gives a PathError here.
+// Symlink makes an absolute target relative to the local directory, which stands for Shoal's root. It converts the
+// LinkError of package os to a PathError, which is what Shoal's FS returns.
 func (l local) Symlink(target, name string) error {
 	if strings.HasPrefix(target, "/") {
 		target = l.at(target[1:])
@@ -121,7 +122,7 @@ func (l local) Listxattr(name string) (names []string, err error) {
 		return nil, asPathError(err)
 	}
 	for _, attribute := range strings.Split(string(list[:size]), "\x00") {
-		if strings.HasPrefix(attribute, "user.") { // the machine may add labels
+		if strings.HasPrefix(attribute, "user.") { // skip security labels that the machine may add
 			names = append(names, attribute)
 		}
 	}
@@ -132,7 +133,7 @@ func (l local) Removexattr(name, attribute string) error {
 	return asPathError(syscall.Removexattr(l.at(name), attribute))
 }
 
-// All that a program can ask of an error, but for its words.
+// describeError formats what a program can test about an error, such as its type and errno, but not its message.
 func describeError(err error) string {
 	var number syscall.Errno
 	if !errors.As(err, &number) {
@@ -141,7 +142,8 @@ func describeError(err error) string {
 	return fmt.Sprintf("%T %q (%v %v %v)", err, number, os.IsNotExist(err), os.IsExist(err), os.IsPermission(err))
 }
 
-// Times before this were set by the test.
+// A modification time before this must have been set with Chtimes. Only such times are compared, since the others
+// differ between Shoal and the local disk.
 var recently = time.Now().Add(-24 * time.Hour)
 
 func describeInfo(info fs.FileInfo) string {
@@ -158,7 +160,7 @@ func describeInfo(info fs.FileInfo) string {
 	return fmt.Sprint(text, " size ", info.Size(), " links ", info.Sys().(*Stat).Links)
 }
 
-// describe gives the results of a call as a text that is the same for both systems.
+// describe formats the results of a call so that those from Shoal and from package os can be compared as strings.
 func describe(results ...any) string {
 	if err, ok := results[len(results)-1].(error); ok {
 		return describeError(err)
@@ -184,7 +186,7 @@ func describe(results ...any) string {
 	return strings.Join(words, ", ")
 }
 
-// describeTree gives a line for all that is in a directory.
+// describeTree returns lines that describe everything below directory: names, modes, attributes and contents.
 func describeTree(s system, directory string) (lines []string) {
 	entries, err := s.ReadDir(directory)
 	lines = append(lines, fmt.Sprintf("%q: %s", directory, describe(entries, err)))

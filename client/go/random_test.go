@@ -16,7 +16,7 @@ import (
 var oddNames = []string{"a", ".a", "..a", "a.", "...", "b[1]", "b1", "*", " ", "a b", "-r", "new\nline", `back\slash`, "%41",
 	"caf\xe9", "\xff\xfe", "\u00e9", "e\u0301", strings.Repeat("\u9b5a", 85), strings.Repeat("x", 256)}
 
-// One of the two that are compared, with the files that are open there.
+// side is one of the two file systems being compared (Shoal or a local directory), with its open files.
 type side struct {
 	system
 	files [3]openFile
@@ -27,12 +27,13 @@ type step struct {
 	do   func(*side) string
 }
 
-// Makes up the steps of one sequence. It has few names, so that they meet.
+// dice generates one sequence of random steps. It uses few names, so that steps often act on the same file.
 type dice struct {
 	*rand.Rand
 	names []string
 	used  []string
-	// Links lead either to "." and "/" or through "..". With both they would leave the local directory.
+	// If true, symlink targets may contain ".."; if false, they may be "." or "/". With both kinds, a link could lead
+	// out of the local test directory.
 	upwards bool
 }
 
@@ -72,7 +73,7 @@ func (d *dice) flags() int {
 	for _, flag := range []int{os.O_EXCL, os.O_TRUNC, os.O_APPEND, os.O_SYNC, syscall.O_NOFOLLOW, syscall.O_NONBLOCK} {
 		flags |= pick(d, 0, 0, 0, 0, 0, flag)
 	}
-	if flags&os.O_CREATE == 0 { // with it, kernels differ
+	if flags&os.O_CREATE == 0 { // Linux versions differ on O_CREAT with O_DIRECTORY
 		flags |= pick(d, 0, 0, 0, 0, syscall.O_DIRECTORY)
 	}
 	return flags
@@ -80,7 +81,7 @@ func (d *dice) flags() int {
 
 func (d *dice) nameStep() step {
 	a, b, target, data, size := d.name(), d.name(), d.target(), d.data(), d.offset()
-	mode := pick[fs.FileMode](d, 0o700, 0o755, 0o741) // of which the umask takes nothing
+	mode := pick[fs.FileMode](d, 0o700, 0o755, 0o741) // the umask of 022 changes none of these
 	then := time.Unix(d.Int63n(2e9)-1e9, d.Int63n(1e9))
 	attribute, how := pick(d, "user.a", "user.\xff b"), d.Intn(3)
 	write := step{"WriteFile", func(s *side) string { return describe(s.WriteFile(a, data, mode)) }}
@@ -95,7 +96,8 @@ func (d *dice) nameStep() step {
 		step{"RemoveAll", func(s *side) string { return describe(s.RemoveAll(a)) }},
 		step{"Rename", func(s *side) string {
 			err := s.Rename(a, b)
-			if len(base(b)) > 255 { // which of two errors comes first is up to the system
+			// With a name that is too long, two errors may apply, and either is right. So compare only success.
+			if len(base(b)) > 255 {
 				return describe(err == nil)
 			}
 			return describe(err)
@@ -128,7 +130,7 @@ func (d *dice) openStep() step {
 		if info, _ := file.Stat(); !info.IsDir() {
 			return "a file"
 		}
-		// What is listed after a change is up to the system, so all is done at once.
+		// Whether an open directory lists later changes is unspecified, so use and close it within this one step.
 		return describe(file.Read(make([]byte, 1))) + describe(file.Readdirnames(-1)) + describe(file.ReadDir(1)) +
 			describe(file.Seek(0, io.SeekStart)) + describe(file.Readdirnames(0)) +
 			describe(file.WriteString("x")) + describe(file.Truncate(0)) + describe(file.Sync()) + describe(file.Close())
@@ -146,13 +148,15 @@ func (d *dice) fileStep() step {
 		what string
 		do   func(openFile) string
 	}
-	// With O_APPEND the offset is that of the end when it is first asked for.
+	// After a write with O_APPEND, Shoal takes the offset from the file's size at the time it is first needed. So call
+	// Seek at once, before another step changes the size.
 	write := call{"Write", func(f openFile) string { return describe(f.Write(data)) + describe(f.Seek(0, io.SeekCurrent)) }}
 	chosen := pick(d, write, write,
 		call{"Read", func(f openFile) string { return read(f.Read) }},
 		call{"ReadAt", func(f openFile) string {
 			if _, err := f.Stat(); offset < 0 || err != nil && len(data) == 0 {
-				return "" // package os looks at the arguments first, and has errors without a number for them
+				// Skip these cases: package os checks the arguments before the file, and its errors have no errno.
+				return ""
 			}
 			return read(func(into []byte) (int, error) { return f.ReadAt(into, offset) })
 		}},
@@ -178,7 +182,8 @@ func (d *dice) fileStep() step {
 func compareSequence(t *testing.T, seed int64) {
 	d := &dice{Rand: rand.New(rand.NewSource(seed))}
 	d.upwards = d.Intn(2) == 0
-	for first := d.Intn(len(oddNames)); len(d.names) < 4; { // neighbours, which may be taken for each other
+	// Take four adjacent entries of oddNames: they are alike, so a bug could confuse them.
+	for first := d.Intn(len(oddNames)); len(d.names) < 4; {
 		d.names = append(d.names, oddNames[(first+len(d.names))%len(oddNames)])
 	}
 	model, ours := &side{system: local(t.TempDir() + "/")}, &side{system: cluster{connect(t)}}
@@ -203,7 +208,7 @@ func compareSequence(t *testing.T, seed int64) {
 	}})
 }
 
-// Random calls give the same results, errors and tree as package os does in a local directory.
+// Random calls on Shoal must give the same results, errors and final tree as package os gives in a local directory.
 func TestDoesWhatOsDoes(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o022))
 	seed, sequences := time.Now().UnixNano()%1e9, int64(40)

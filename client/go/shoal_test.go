@@ -17,7 +17,8 @@ import (
 	"time"
 )
 
-// An empty directory of the cluster that SHOAL_CONFIG names, as a file system.
+// connect returns an FS rooted at a new, empty directory in the cluster that SHOAL_CONFIG names. The directory is
+// removed when the test ends.
 func connect(t *testing.T) *FS {
 	t.Helper()
 	if os.Getenv("SHOAL_CONFIG") == "" {
@@ -44,7 +45,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// Files are small, since fstest reads each of them byte by byte, too.
+// FS must pass the standard library's fstest.TestFS. The files are small, since that also reads each one byte by byte.
 func TestIsAnFS(t *testing.T) {
 	files := connect(t)
 	must(t, files.MkdirAll("a/b/empty", 0o750))
@@ -110,7 +111,8 @@ func TestChangesFiles(t *testing.T) {
 	must(t, files.Sync())
 }
 
-// What others copy, and into memory that lies among their own pointers.
+// Files must work with io.Copy and archive/tar. The tar reader reads into a buffer inside a struct that also holds Go
+// pointers, which cgo's pointer check must not reject.
 func TestCopiesLargeFiles(t *testing.T) {
 	files := connect(t)
 	data := bytes.Repeat([]byte("0123456789abcdef"), 200_000)
@@ -234,16 +236,17 @@ func TestContextsEndTheWaiting(t *testing.T) {
 	defer cancel()
 	file, err := files.WithContext(ctx).OpenFile("file", os.O_RDWR, 0)
 	must(t, err)
-	time.AfterFunc(50*time.Millisecond, cancel) // only now, or it could end a slow OpenFile
+	// Start the timer only after OpenFile, or it could cancel a slow OpenFile instead of the Lock.
+	time.AfterFunc(50*time.Millisecond, cancel)
 	if err := file.Lock(syscall.LOCK_EX); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
 	must(t, holder.Lock(syscall.LOCK_UN))
-	must(t, holder.Lock(syscall.LOCK_EX|syscall.LOCK_NB)) // nobody else has it now, or waits for it
+	must(t, holder.Lock(syscall.LOCK_EX|syscall.LOCK_NB)) // the cancelled Lock must not have taken the lock
 	must(t, file.Close())
 	must(t, holder.Close())
 
-	// An address that is taken, and where nobody listens.
+	// Bind a port without listening on it, so that connections are refused and no other program can take the port.
 	nobody, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	must(t, err)
 	defer syscall.Close(nobody)

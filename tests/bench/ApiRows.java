@@ -15,8 +15,9 @@ import shoal.Client;
 import shoal.ShoalFileSystemProvider;
 
 /**
- * The Java rows of api_bench.py: ApiRows.java MOUNT. Reads lines "mount|shoal ROW DIR SIZE", and prints the seconds that
- * each took. Both sides run the same calls of java.nio.file.
+ * The Java benchmarks of api_bench.py. Usage: ApiRows.java MOUNT. For each input line "mount|shoal ROW DIR SIZE", runs
+ * the workload ROW through the FUSE mount or through libshoal, and prints the seconds it took. Both use the same
+ * java.nio.file calls.
  */
 class ApiRows {
     static final int PIECE = 1 << 20, SMALL = 4096;

@@ -1,11 +1,14 @@
 #!/usr/bin/env -S PYTHONPATH=tests:tests/cluster/hosts:client/python python3
-"""libshoal beside the mount of the same cluster, from C, Python and Java: api_bench.py BUILD [--mib 256] [--files 2000]
+"""Compares libshoal with a mount, from C, Python and Java: api_bench.py BUILD [--mib 256] [--files 2000]
 
-Both sides do the same by turns, in a new cluster with three copies. What one side reads the other has written, so neither
-has it cached. Writes count until their bytes are on the disks (large files), or a sync of everything has returned (small ones).
-Java is left out if BUILD lacks the target shoal_jni.
---far: only `shoal cp -r` beside `cp -r` into the mount, with 1 ms of delay in each direction of the client's link
-(as root; needs vde-switch and vde-wirefilter). Prints a table; a ratio above 1 means that libshoal is faster.
+The library and the mount take turns at the same work, in one new cluster with three copies. Each reads what the other
+has written, so neither has it cached. A large write is timed until its fsync returns, and small ones until a sync of
+everything returns. Java is left out if BUILD lacks the target shoal_jni.
+
+--far only compares `shoal cp -r` with `cp -r` in a mount, with 1 ms of delay in each direction of the client's link (as
+root; needs vde-switch and vde-wirefilter).
+
+Prints a table; a ratio above 1 means that libshoal is faster.
 """
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ ROWS = {"write_large": "write large files", "read_large": "read large files", "w
 
 
 class Sides:
-    """A file is opened by its path below the root of the file system."""
+    """Runs the Python workloads through libshoal or the mount. Paths are relative to Shoal's root in both cases."""
 
     def __init__(self, mount: Path) -> None:
         import shoal
@@ -80,7 +83,7 @@ def in_c(program: str, mount: Path, side: str, row: str, directory: str, size: i
 
 
 class Java:
-    """One JVM runs all rows (ApiRows.java), as a long job would. It ends with its input."""
+    """Runs all Java workloads in one JVM (ApiRows.java), as a long job would. The JVM exits when its stdin closes."""
 
     def __init__(self, build: Path, place: str, mount: Path) -> None:
         subprocess.run(["mvn", "--batch-mode", "--quiet", "-f", f"{ROOT}/client/java", f"-Dshoal.output={place}/jar",
@@ -95,7 +98,10 @@ class Java:
 
 
 def compare(name: str, unit: str, size: float, rounds: int, run: Callable[[str, str, int], float]) -> None:
-    """Runs both sides by turns; `run` gets the side, whose files it uses, and the round."""
+    """Runs a workload through the mount and through libshoal alternately, and prints the median rates and ratio.
+
+    `run` gets the side to use ("mount" or "shoal"), the other side, and the round's number, and returns seconds.
+    """
     rates: dict[str, list[float]] = {"mount": [], "shoal": []}
     for number in range(rounds):
         sides = ["mount", "shoal"] if number % 2 else ["shoal", "mount"]

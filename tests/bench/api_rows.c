@@ -1,6 +1,6 @@
 /*
- * One row of api_bench.py: api_rows mount|shoal ROW DIR SIZE THREADS. Prints the seconds that it took.
- * Both sides run the same loops, over the calls of the system or those of libshoal.
+ * Runs one workload (ROW) of api_bench.py, and prints the seconds it took: api_rows mount|shoal ROW DIR SIZE THREADS.
+ * "mount" uses system calls on a FUSE mount, and "shoal" uses libshoal. The loops are the same.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -16,7 +16,7 @@
 
 enum { kPiece = 1 << 20, kSmall = 4096 };
 
-static shoal_fs* fs; /* NULL: through the mount */
+static shoal_fs* fs; /* the libshoal connection, or NULL if system calls on the mount are used */
 static const char *row, *directory;
 static long size;
 static int threads;
@@ -27,7 +27,7 @@ static void need(int good, const char* what) {
   exit(1);
 }
 
-/* A file of either side. */
+/* An open file: `descriptor` if the mount is used, or `file` if libshoal is. */
 struct file {
   int descriptor;
   shoal_file* file;
@@ -94,7 +94,8 @@ int main(int argc, char** argv) {
   row = argv[2], directory = argv[3], size = atol(argv[4]), threads = atoi(argv[5]);
   need(threads > 0 && threads <= 64, "THREADS");
   if (!strcmp(argv[1], "shoal")) connect_fs();
-  /* As programs do: a directory that another client has just made is told of name by name. */
+  /* Create the directory with the client that will use it, as real programs do. That client then knows all its names,
+   * and need not ask the metaserver about each one. */
   const int made = fs ? shoal_mkdir(fs, directory, 0755) : mkdir(directory, 0755);
   need(made == 0 || errno == EEXIST, directory);
   clock_gettime(CLOCK_MONOTONIC, &begin);

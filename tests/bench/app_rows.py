@@ -1,4 +1,4 @@
-"""The rows of `tools/bench apps`."""
+"""The workloads of `tools/bench apps`. Each is one row of the result table."""
 import contextlib
 import glob
 import json
@@ -16,7 +16,7 @@ from sqlite_logs import insert, open_database
 
 
 class AppRows(Workload):
-    """Rows of whole programs."""
+    """Workloads that run real programs: PostgreSQL, SQLite, npm, and copies of a Python package."""
     UNITS = {"initdb": "runs/min", "pgbench": "transactions/s", "sqlite_wal_growing": "transactions/s",
              "sqlite_wal_reused": "transactions/s", "sqlite_journal": "transactions/s", "npm_install": "runs/min",
              "python_trees": "trees/s"}
@@ -24,7 +24,7 @@ class AppRows(Workload):
     fetched = False
 
     def postgres(self, program: str, *arguments: str) -> str:
-        """Its output. It refuses to run as root."""
+        """Runs a PostgreSQL program and returns its output. PostgreSQL refuses root, so root runs it as nobody."""
         found = sorted(glob.glob("/usr/lib/postgresql/*/bin/" + program))
         if not found:
             raise Failed("PostgreSQL is not installed")

@@ -1,7 +1,8 @@
-"""What the backup that chunkservers keep costs the metaserver. Needs the target make_up_files.
+"""Measures what backing up the metadata to chunkservers costs the metaserver. Needs the target make_up_files.
 
-The cluster begins with made-up files, and encrypts all connections. Each line gives one round: how long it took, the
-metaserver's processor time, that as a share of the three minutes between rounds, and the bytes for three servers.
+The cluster starts with synthetic files, and encrypts all connections. Each line describes one backup: its duration, the
+metaserver's processor time, that time as a share of the default three minutes between backups, and the bytes sent to
+the three chunkservers. The last line is the duration of a restore.
 """
 import argparse
 import os
@@ -16,11 +17,11 @@ from pathlib import Path
 
 from support.dev_cluster import Cluster
 
-EVERY = 180  # seconds
+EVERY = 180  # the default time between two backups, in seconds
 
 
 def spent(cluster: Cluster) -> tuple[float, float, float]:
-    """Seconds, processor seconds and bytes."""
+    """Returns the monotonic time, the metaserver's processor seconds, and the backup bytes it has sent so far."""
     fields = Path(f"/proc/{cluster.pid('metaserver')}/stat").read_text().rpartition(")")[2].split()
     address = re.findall(r"^http = (.*)", (cluster.folder / "etc/metaserver.conf").read_text(), re.MULTILINE)[0]
     with urllib.request.urlopen(f"http://{address}/metrics") as page:

@@ -1,4 +1,7 @@
-"""What ends a row that writes. They run within the benchmark's process, as starting a program takes longer than some rows."""
+"""Barriers: the sync calls that end the timed part of a write benchmark.
+
+Except for of_command, they run in the benchmark's own process, as starting a program takes longer than some workloads.
+"""
 
 import ctypes
 import fcntl
@@ -7,7 +10,7 @@ import subprocess
 from collections.abc import Callable
 
 Barrier = Callable[[], object]
-SYNC_ALL, FLUSH_ALL = 0x53A2, 0x53A3  # fuse/ioctl.h
+SYNC_ALL, FLUSH_ALL = 0x53A2, 0x53A3  # the ioctl numbers of Shoal's mount, from fuse/ioctl.h
 
 
 def _on_directory(path: object, act: Callable[[int], object]) -> Barrier:
@@ -22,12 +25,12 @@ def _on_directory(path: object, act: Callable[[int], object]) -> Barrier:
 
 
 def of_shoal(folder: object, synced: bool = True) -> Barrier:
-    """Until the servers have all that the mount was given, and with `synced`, until their disks have."""
+    """Returns a call that waits until the servers have the mount's writes, and if `synced`, have synced them too."""
     return _on_directory(folder, lambda directory: fcntl.ioctl(directory, SYNC_ALL if synced else FLUSH_ALL))
 
 
 def of_disk(folder: object) -> Barrier:
-    """Until the disk has all that servers have written below `folder`."""
+    """Returns a call that syncs the local file system that holds `folder`, where the servers keep their data."""
     return _on_directory(folder, ctypes.CDLL(None).syncfs)
 
 

@@ -1,4 +1,4 @@
-"""The builds that --bin names, and a development cluster of one of them."""
+"""Parses the benchmarks' --bin option, which names builds of Shoal, and runs a development cluster of a build."""
 import argparse
 import json
 import os
@@ -17,7 +17,7 @@ from support.dev_cluster import Cluster
 
 @dataclass(frozen=True)
 class Build:
-    """Programs to measure, with lines for the configuration of their chunkservers."""
+    """A build of Shoal to measure: its label, the path of its `shoal`, and NAME=VALUE settings for its chunkservers."""
     name: str
     shoal: str
     settings: list[str]
@@ -49,7 +49,7 @@ def builds_of(arguments: list[str]) -> list[Build]:
 
 
 class BenchCluster(Cluster):
-    """Of one build; see running()."""
+    """A development cluster that runs the programs of one build. running() starts and stops one."""
 
     def __init__(self, build: Build, folder: Path, metaservers: int = 1, chunkservers: int = 3) -> None:
         super().__init__(Path(build.shoal).parent, folder, metaservers, chunkservers)
@@ -59,22 +59,22 @@ class BenchCluster(Cluster):
         return call(self.build.shoal, "dev", *words, "--dir", self.folder)
 
     def run(self, *words: object) -> str:
-        """A shoal command that must succeed."""
+        """Runs a `shoal` command on this cluster and returns its output. Raises Failed if it fails."""
         return call(self.build.shoal, *words, "--config", self.folder / "shoal.conf")
 
     def parts(self) -> dict[str, Any]:
-        """What `shoal dev status` says of each server and of the mount, by name."""
+        """Returns what `shoal dev status` reports about each server and the mount, by name."""
         status = json.loads(self.dev("status", "--json"))
         return {"mount": status["mount"], **{server["name"]: server for server in status["servers"]}}
 
     def calls(self) -> Counter[str]:
-        """The requests that the metaserver has had, by method."""
+        """Returns the number of requests that the metaserver has received, by method."""
         found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\S+)', self.metrics("metaserver"), re.M)
         return Counter({method: int(float(count)) for method, count in found})
 
     @contextmanager
     def another_mount(self, folder: Path) -> Iterator[Path]:
-        """With a process and a session of its own."""
+        """Mounts the cluster at `folder` for the `with` block, with its own process, session and caches."""
         folder.mkdir(exist_ok=True)
         self.run("mount", folder, "-o", "nosharecache", "--log-file", f"{folder}.log")
         try:
@@ -84,7 +84,7 @@ class BenchCluster(Cluster):
 
 
 def set_line(file: Path, setting: str) -> None:
-    """Replaces or adds NAME=VALUE."""
+    """Applies `setting`, given as NAME=VALUE, to a configuration file, replacing any line with that name."""
     name, _, value = setting.partition("=")
     others = [line for line in file.read_text().splitlines() if line.partition("=")[0].strip() != name]
     file.write_text("\n".join([*others, f"{name} = {value}", ""]))
@@ -93,7 +93,10 @@ def set_line(file: Path, setting: str) -> None:
 @contextmanager
 def running(build: Build, folder: Path, *flags: str, single: bool = False, servers: int = 3, metaservers: int = 1,
             encrypted: bool = False, disk: Path | None = None) -> Iterator[BenchCluster]:
-    """A mounted cluster, stopped afterwards. `single`: one chunkserver and one copy, whose data are on `disk`."""
+    """Starts and mounts a cluster, and stops it after the `with` block.
+
+    With `single`, it has one chunkserver and one copy. With `disk`, the first chunkserver keeps its data there.
+    """
     cluster = BenchCluster(build, folder, metaservers, 1 if single else servers)
     try:
         cluster.dev("start", "--chunkservers", len(cluster.chunkservers), *flags,

@@ -1,4 +1,4 @@
-"""What the verbs of tools/bench share: running programs, waiting, scratch directories, and types of options."""
+"""Helpers for the subcommands of tools/bench: running programs, waiting, temporary directories and option types."""
 import argparse
 import json
 import os
@@ -22,7 +22,7 @@ class Failed(Exception):
 
 
 def call(*command: object) -> str:
-    """The program's output."""
+    """Runs a program and returns its standard output. Raises Failed if it fails."""
     words = [str(word) for word in command]
     done = subprocess.run(words, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=900)
     if done.returncode:
@@ -31,7 +31,7 @@ def call(*command: object) -> str:
 
 
 def save_json(file: str | Path | None, result: object) -> None:
-    """Into the file of --json, if one was given."""
+    """Writes `result` as JSON to `file`, the value of --json. Does nothing if that option was not given."""
     if file:
         Path(file).write_text(json.dumps(result, indent=1))
 
@@ -41,13 +41,16 @@ def make_empty(path: str) -> None:
 
 
 def fio_report(said: str) -> tuple[dict[str, Any], dict[str, Any]]:
-    """The figures of fio's group of jobs; and those of its writes, or of its reads if it wrote nothing."""
+    """Parses fio's JSON. Returns the job group's figures, and its write figures (or read figures, if it only read)."""
     group = json.loads(said[said.index("{"):])["jobs"][0]
     return group, group["write"] if group["write"]["io_bytes"] else group["read"]
 
 
 def fio_jobs(folder: Path, jobs: int, mib: int, *settings: str) -> tuple[float, float]:
-    """Jobs on one file each; (MiB/s, operations/s) up to the end of the last job, with its fsync."""
+    """Runs `jobs` fio jobs, each on its own file unless `settings` name one.
+
+    Returns (MiB/s, operations/s), timed to the end of the last job, including any fsync.
+    """
     said = call("fio", "--name=job", f"--directory={folder}", f"--numjobs={jobs}", f"--size={mib}M", "--thread",
                 "--ioengine=psync", "--invalidate=1", "--randrepeat=0", "--group_reporting", "--output-format=json",
                 *settings)
@@ -57,7 +60,7 @@ def fio_jobs(folder: Path, jobs: int, mib: int, *settings: str) -> tuple[float, 
 
 
 def forget(files: Iterable[Path]) -> None:
-    """Drops them from the page cache. A server may remove one meanwhile."""
+    """Drops the files from the page cache, skipping any that a server has removed meanwhile."""
     os.sync()
     for path in files:
         with suppress(FileNotFoundError, IsADirectoryError), path.open("rb") as file:
@@ -65,7 +68,7 @@ def forget(files: Iterable[Path]) -> None:
 
 
 def wait_for(what: str, attempt: Callable[[], object], seconds: float = 60) -> None:
-    """Until `attempt` returns something true, and raises nothing."""
+    """Retries `attempt` until it returns a true value, ignoring Failed and OSError. Raises Failed after `seconds`."""
     why = ""
 
     def succeeds() -> object:
@@ -91,7 +94,7 @@ def unmount(folder: Path) -> None:
 
 @contextmanager
 def scratch(parent: str | None = None) -> Iterator[Path]:
-    """A temporary directory. It stays if something is still mounted in it."""
+    """Yields a temporary directory, and removes it afterwards unless something is still mounted in it."""
     if parent:
         os.makedirs(parent, exist_ok=True)
     folder = Path(tempfile.mkdtemp(prefix="shoal-bench-", dir=parent)).resolve()
@@ -111,7 +114,7 @@ def need_root(why: str) -> None:
 
 @contextmanager
 def acting_as(user: int) -> Iterator[None]:
-    """Meanwhile this process, and all that it starts, is that user. It can be nested, in a process that root started."""
+    """Runs the `with` block, and the programs it starts, as `user`. May be nested. Requires a start as root."""
     def become(uid: int, gid: int, groups: list[int]) -> None:
         os.setresuid(0, 0, 0)
         os.setgroups(groups)
@@ -127,12 +130,12 @@ def acting_as(user: int) -> Iterator[None]:
 
 
 def in_turn(sides: Sequence[T], round_number: int) -> Sequence[T]:
-    """Whoever comes first pays for what the row before has left to do: so that is another one in the next round."""
+    """Returns `sides` reversed in odd rounds, since the first to run pays for work left over from the last test."""
     return sides[::-1] if round_number % 2 else sides
 
 
 def chosen(only: str | None, rows: Sequence[str]) -> list[str]:
-    """The rows that --only names, in their own order."""
+    """Returns the workloads that the --only value names (all if it is None), in the order of `rows`."""
     wanted = only.split(",") if only else rows
     if unknown := [name for name in wanted if name not in rows]:
         raise Failed(f"no such row: {', '.join(unknown)} (rows: {', '.join(rows)})")

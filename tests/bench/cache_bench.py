@@ -1,4 +1,4 @@
-"""Passes over a training set behind a slow link, with and without a cache on the client's disk. Needs root.
+"""Reads a training data set over a slow link, with and without a cache on the client's disk. Needs root.
 
 Each pass reads all files in a new random order, with several threads. Before it, the set and the cache are dropped from
 the page cache, as if they were larger than the memory. The servers' disks are in memory.
@@ -6,11 +6,11 @@ the page cache, as if they were larger than the memory. The servers' disks are i
   no cache       the second pass of a mount without a cache
   first pass     with an empty cache
   second pass    in the same mount
-  remounted      in a new mount, which has the blocks but no leases or checksums
+  remounted      in a new mount, which has the cached blocks but must ask again for leases and checksums
   after warm     in a new mount, after 'shoal cache warm'
 
-'moved' is what crossed the link towards the client, as a share of the set. Processor time is in seconds for each GiB:
-that of the mount, and that of the chunkservers.
+'moved' is the bytes that crossed the link towards the client, as a share of the set. The last two columns are the
+processor seconds per GiB of the mount and of the chunkservers.
 """
 import argparse
 import json
@@ -47,7 +47,7 @@ def read_file(path: Path) -> int:
 
 
 def received(shoal: Shoal) -> int:
-    """Bytes that have reached the clients' side of the link."""
+    """Returns the number of bytes that the clients' end of the slow link has received."""
     (device,) = json.loads(call(*shoal.at_client, "ip", "-j", "-s", "link", "show", "slow"))
     return int(device["stats64"]["rx"]["bytes"])
 
@@ -56,7 +56,7 @@ def one_pass(shoal: Shoal, folder: Path, cache: Path, threads: int) -> dict[str,
     files = list(folder.iterdir())
     random.shuffle(files)
     os.sync()
-    for path in files:  # with O_DIRECT the mount fetches nothing
+    for path in files:  # drop each from the page cache; O_DIRECT keeps the open from filling the disk cache
         fd = os.open(path, os.O_RDONLY | os.O_DIRECT)
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
         os.close(fd)

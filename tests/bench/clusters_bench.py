@@ -1,4 +1,5 @@
-"""The verbs shoal, peers and moosefs of tools/bench: they start clusters, and measure the rows of run in them."""
+"""The subcommands shoal, peers and moosefs of tools/bench. They start clusters, and run the workloads of `run` in them.
+"""
 import argparse
 import contextlib
 import os
@@ -48,7 +49,7 @@ def declare_moosefs(parser: argparse.ArgumentParser) -> None:
 
 
 def with_client_key(shoal: str, cluster: Path, options: argparse.Namespace) -> int:
-    """by_turns() in another mount of the cluster, against the one that it has."""
+    """Compares a new mount that uses a client key with the cluster's existing mount, which uses the cluster key."""
     own = tempfile.mkdtemp(prefix="shoal-bench-key-")
     key, mount = os.path.join(own, "client.key"), os.path.join(own, "mnt")
     config = ["--config", os.path.join(cluster, "shoal.conf")]
@@ -62,7 +63,7 @@ def with_client_key(shoal: str, cluster: Path, options: argparse.Namespace) -> i
         return by_turns([Side(name, folder, f"'{shoal}' sync '{folder}'") for name, folder in folders.items()], options)
     finally:
         subprocess.run([shoal, "umount", mount], check=True)
-        os.rmdir(mount)  # never what is in it
+        os.rmdir(mount)  # not rmtree, which would delete the cluster's files if it were still mounted
         shutil.rmtree(own)
 
 
@@ -72,7 +73,7 @@ def bench_folder(mount: Path) -> str:
 
 
 def use_feature(shoal: str, cluster: Path, options: argparse.Namespace) -> Action:
-    """Turns on what --with names. Returns what to do before each row."""
+    """Turns on the feature that --with names. Returns a function to call before each workload."""
     def command(noun: str, verb: str, *words: object) -> None:
         call(shoal, noun, verb, "shoal:/bench", *words, "--config", cluster / "shoal.conf")
 
@@ -144,7 +145,7 @@ def run_peers(options: argparse.Namespace) -> int:
         def before_turn(folder: str) -> None:
             for system in systems:
                 system.set_idle(not Path(folder).is_relative_to(system.mount))
-            barriers.of_disk(own)()  # nobody pays for what another has left unsynced
+            barriers.of_disk(own)()  # so that no system is timed syncing what another one wrote
 
         return by_turns(sides + others, options, before_turn=before_turn)
 

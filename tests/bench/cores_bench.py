@@ -1,12 +1,16 @@
-"""Where the processor time goes, and so which thread would be the limit on a machine with many cores.
+"""Measures processor time by thread, to show which thread would be the bottleneck on a machine with many cores.
 
 All connections are encrypted; there is one chunkserver and one copy.
-write, read: streams through one mount. Seconds for a GiB in the mount and the chunkserver, and their busiest threads.
-create, lookup: clients with a mount and a directory each. Time of the metaserver's namespace thread for each request
-that the metaserver counted; other requests that came with them are charged to them, and named. Look-ups are made
-by new mounts, once for each name.
-'limit' is the rate at which that one thread would be fully busy. It is computed, not reached. A thread's time
-includes its polling before it sleeps, so the limit of one that often waits is too low.
+
+write, read: parallel streams through one mount. Shows the processor seconds per GiB of the mount and of the
+chunkserver, and the busiest thread of each.
+
+create, lookup: each client has its own mount and directory. Shows the time per request of the metaserver's main
+(namespace) thread. The time of other requests in the same period is included, and they are listed. Look-ups are made by
+new mounts, once for each name.
+
+'limit' is the rate at which that one thread would be fully busy. It is extrapolated, not measured. A thread's time
+includes its polling before it sleeps, so the limit of a thread that often waits is too low.
 """
 import argparse
 import json
@@ -22,8 +26,10 @@ from bench_parts import Failed, call, chosen, fio_jobs, in_turn, make_empty, pos
 from processor_time import ProcessMeter
 from support.dev_cluster import worker_of
 
-NAMESPACE_THREAD = "metaserver"  # the oldest of that name: threads that it starts inherit the name
-MADE_BY = {"write": "write", "read": "write", "create": "create", "lookup": "create"}  # who makes a row's files
+# The name of the metaserver's main thread. Threads that it starts inherit the name, so use the oldest one.
+NAMESPACE_THREAD = "metaserver"
+# For each workload, the workload that creates its files and so must run first.
+MADE_BY = {"write": "write", "read": "write", "create": "create", "lookup": "create"}
 
 Figures = dict[str, Any]
 
@@ -60,7 +66,7 @@ def create(folder: Path, files: int) -> None:
     for number in range(files):
         make_empty(f"{folder}/f{number:06}")
     handle = os.open(folder, os.O_RDONLY)
-    os.fsync(handle)  # a mount answers a create before the metaserver has it
+    os.fsync(handle)  # wait for the metaserver, since the mount sends creates to it in the background
     os.close(handle)
 
 
@@ -101,7 +107,7 @@ def names(cluster: BenchCluster, row: str, options: argparse.Namespace) -> dict[
 
 def one_round(number: int, builds: list[Build], rows: list[str],
               options: argparse.Namespace) -> dict[str, dict[str, Figures]]:
-    """By line of the tables, and by build."""
+    """Runs the workloads once on new clusters. Returns the figures by table line, and then by build name."""
     result: dict[str, dict[str, Figures]] = {}
     with scratch() as own, ExitStack() as stack:
         clusters = [stack.enter_context(running(build, own / f"cluster{i}", single=True, encrypted=True))
@@ -117,7 +123,7 @@ def one_round(number: int, builds: list[Build], rows: list[str],
 
 
 def median_round(rounds: list[Figures]) -> Figures:
-    """Of two in the middle, the worse."""
+    """Returns the round with the median 'limit'. Of two middle rounds, returns the one with the lower limit."""
     return sorted(rounds, key=lambda figures: figures["limit"])[(len(rounds) - 1) // 2]
 
 

@@ -1,4 +1,4 @@
-"""The rows of `tools/bench disks` in which a lone reader shares the disk with the busy jobs of another mount."""
+"""The workloads of `tools/bench disks` in which a single reader shares a disk with the busy jobs of another mount."""
 import itertools
 import mmap
 import os
@@ -14,14 +14,16 @@ from typing import NamedTuple
 
 MIB = 1 << 20
 LONE_MIB, LONE_READ = 512, 64 << 10
-REGION = 256 << 10  # a chunkserver fetches one that is read twice; a replica's checksums lie in its first
+# A chunkserver prefetches a whole region of this size when a second read in it misses the page cache. The first 256 KiB
+# of a replica's file hold its header and checksums.
+REGION = 256 << 10
 RAMP_SECONDS = 2
 
 Job = Callable[[threading.Event], None]
 
 
 class Shares(NamedTuple):
-    """Reads a second of the lone reader, and MiB/s that the disk moves for the jobs; each alone, and together."""
+    """The single reader's reads per second, and the busy jobs' MiB/s on the disk: each alone, and when run together."""
     lone_alone: float
     lone: float
     jobs_alone: float
@@ -64,7 +66,8 @@ class LoneReader:
             target.writelines(itertools.repeat(os.urandom(MIB), LONE_MIB))
             os.fsync(target.fileno())
         self.replicas = replicas_on(disk) - others
-        # One order for all runs: else later ones would meet regions again, and pay for fetching them.
+        # All runs continue one random order of the 256 KiB regions. Otherwise a later run would soon read a region
+        # again, and the chunkserver would then prefetch all of it.
         self.offsets = itertools.cycle(random.sample(range(0, LONE_MIB * MIB, REGION), LONE_MIB * MIB // REGION))
 
     def run(self, stop: threading.Event) -> None:
@@ -78,7 +81,7 @@ class LoneReader:
 
 
 def keep_cold(replicas: set[Path], stop: threading.Event) -> None:
-    """Drops the data of the replicas from the page cache, as if they were far larger than the memory."""
+    """Drops the replicas' data from the page cache twice a second until `stop`, as if it far exceeded the memory."""
     while True:
         for replica in replicas:
             with replica.open("rb") as file:
@@ -107,7 +110,9 @@ def at_work(jobs: list[Job]) -> Iterator[None]:
 
 
 def measure(row: str, lone: LoneReader, files: list[Path], disk: Path, seconds: float) -> Shares:
-    """`files`: one for each job, in another mount than the lone reader's."""
+    """Measures the single reader and the busy jobs, alone and together. `files` has one file for each job, in a
+    different mount from the reader's.
+    """
 
     def rates() -> tuple[float, float]:
         time.sleep(RAMP_SECONDS)
@@ -117,7 +122,8 @@ def measure(row: str, lone: LoneReader, files: list[Path], disk: Path, seconds: 
         return reads / passed, (mib - reads * LONE_READ / MIB) / passed
 
     work = ROWS[row][1]
-    # Not those of writers: dropping pages starts their write-back.
+    # Keep the replicas being read out of the page cache. Leave those being written alone, since dropping their pages
+    # would start write-back.
     cold = partial(keep_cold, replicas_on(disk) if work is read_again_and_again else lone.replicas)
     with at_work([cold, lone.run]):
         lone_alone = rates()[0]

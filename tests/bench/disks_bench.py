@@ -1,12 +1,12 @@
-"""How much of a disk's speed Shoal delivers: fio on a slow disk with O_DIRECT, and through a mount, by turns.
+"""Measures how much of a disk's speed Shoal delivers: fio runs alternately on a slow disk (O_DIRECT) and in a mount.
 
-Each side has a simulated disk of its own with ext4, kept in memory (jobs times mib each). Shoal has one chunkserver
-there, and one copy; its metaserver is in the temporary directory. Every row begins with the kernel's caches dropped.
-'busy' is the share of the whole machine's processor time: near 100 % the cores are the limit, so slow the disk down.
+The raw runs and each build have their own simulated disk with ext4, kept in memory (--jobs times --mib each). Shoal has
+one chunkserver on that disk, and one copy; its metaserver is in the temporary directory. The kernel's caches are
+dropped before each fio run. 'busy' is the load of all processors: near 100 % they are the limit, so slow the disk down.
 
-In the rows beside_readers and beside_writers, a second mount reads 64 KiB at random with one thread. It and the jobs
-each run alone, and then together. Their shares are what they keep of their speed, and should add up to about 1 on a
-spinning disk. These rows have no raw side.
+In the rows beside_readers and beside_writers, a second mount reads 64 KiB at random with one thread. That reader and
+the jobs each run alone, and then together. A 'share' is the fraction of its speed that each keeps; on a spinning disk
+the two should add up to about 1. These rows are not run on the raw disk.
 
 Needs root. tests/bench/draw_disks.py draws the --json.
 """
@@ -25,7 +25,7 @@ from bench_parts import call, chosen, fio_jobs, in_turn, need_root, positive, sa
 from disk_neighbours import LoneReader, Shares
 from processor_time import MachineMeter
 
-CORES_LIMIT = 0.85  # a machine that is busier than this keeps requests waiting
+CORES_LIMIT = 0.85  # above this processor load, the results may show the limit of the processors, not the disk
 
 
 class Row(NamedTuple):
@@ -39,8 +39,8 @@ class Sample(NamedTuple):
     busy: float
 
 
-# `write` makes the files of the others, so it always runs, and to its end. `read` goes to the end too, within reason:
-# if it is cut short, what was read ahead has cost time and counts for nothing.
+# `write` creates the files that the other workloads use, so it always runs, with no time limit. `read` gets a generous
+# 30 s to reach the end of its files: if it is cut short, the time spent reading ahead is wasted and lowers the result.
 ROWS = {
     "write": Row("write 1 MiB, fsync at the end", "MiB/s", "--rw=write --bs=1M --end_fsync=1"),
     "read": Row("read 1 MiB", "MiB/s", "--rw=read --bs=1M --runtime=30"),
@@ -69,7 +69,7 @@ def declare(parser: argparse.ArgumentParser) -> None:
 def measure(row: Row, folder: Path, raw: bool, options: argparse.Namespace) -> Sample:
     os.sync()
     Path("/proc/sys/vm/drop_caches").write_text("3")
-    call("fio", "--version")  # loads it again, before the meter runs
+    call("fio", "--version")  # load fio back into the page cache before the measurement starts
     machine = MachineMeter()
     mib_s, io_s = fio_jobs(folder, options.jobs, options.mib, f"--direct={int(raw)}",
                            *row.fio.format(seconds=options.seconds).split())
@@ -89,7 +89,11 @@ def measure_neighbours(cluster: BenchCluster, disk: Path, rows: list[str],
 
 def one_round(number: int, builds: list[Build], model: slow_disk.Model, rows: list[str],
               options: argparse.Namespace) -> tuple[dict[str, list[Sample]], list[dict[str, Shares]]]:
-    """Of each row: the raw disk's sample, then that of each build. Then each build's rows with a lone reader."""
+    """Runs one round on new disks, and returns two results.
+
+    The first has, for each fio workload, the raw disk's sample followed by each build's. The second has, for each
+    build, the figures of the workloads in which a single reader competes with busy jobs.
+    """
     with scratch() as own, ExitStack() as stack:
         program, mib = slow_disk.compile_into(own), max(8192, 4 * options.jobs * options.mib)
         raw, *disks = [stack.enter_context(slow_disk.mounted(program, model, own / f"disk{i}", mib))
@@ -110,7 +114,7 @@ def one_round(number: int, builds: list[Build], model: slow_disk.Model, rows: li
 
 
 def summary(row: Row, rounds: list[list[Sample]]) -> dict[str, Any]:
-    """`rates` and `busy` begin with the raw disk; `ratios` are those of the builds to it."""
+    """Returns medians. `rates` and `busy` list the raw disk and then each build; `ratios` are build / raw disk."""
     sides = range(len(rounds[0]))
     return {"title": row.title, "unit": row.unit,
             "rates": [median(r[i].rate for r in rounds) for i in sides],

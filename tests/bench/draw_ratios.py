@@ -3,8 +3,8 @@
 
   draw_ratios.py turns.json:MooseFS,floor apps.json:ext4,floor
 
-Each file is followed by the names of its peers, in the order in which they were given to tools/bench. A peer named
-"-", such as a second build, is left out. TITLE=FILE:PEERS puts a heading above that file's rows.
+Each file is followed by the names of the systems that Shoal was compared with, in the order in which they were given to
+tools/bench. One named "-", such as a second build, is left out. TITLE=FILE:PEERS puts a heading above that file's rows.
 """
 import argparse
 import html
@@ -17,7 +17,8 @@ TICKS = (0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20)
 LOWEST, HIGHEST = 0.03, 40.0  # ratios beyond these are drawn at the edge
 COLOURS = ("#1f6fb4", "#777777", "#c0562f", "#2f8f4f")
 
-Row = tuple[str, dict[str, float]]  # its name, and the ratio to each peer; a heading has none
+# A workload's name, and Shoal's speed relative to each other system; a heading has no ratios.
+Row = tuple[str, dict[str, float]]
 
 
 def rows_of(argument: str) -> list[Row]:

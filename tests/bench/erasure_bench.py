@@ -1,16 +1,16 @@
-"""The code 4+2 against three copies, on six chunkservers. Each round has a new cluster, with no limits on rates.
+"""Compares 4+2 erasure coding with three copies, on six chunkservers. Each round has a new cluster without rate limits.
 
 Reads use a new mount, after the servers' files were dropped from the page cache.
 
   space          growth of the chunkservers' directories, by du, for each byte of the file
   seq_read       one reader of 1 MiB at a time
   rand_read_4k   four readers, with O_DIRECT
-  degraded_read  seq_read with one server dead, against copies with all servers live
-  coding         MiB of the file per second, from the command on, against making a fourth copy
-  rebuilding     MiB of a dead server's parts per second, on a new server, against the same
-  first_write    4 KiB and fsync into a coded chunk, against the time for one copy of a chunk
+  degraded_read  seq_read with one server dead, compared with copies while all servers are alive
+  coding         MiB of the file coded per second, from the start of the command, compared with making a fourth copy
+  rebuilding     MiB of a dead server's parts rebuilt per second on a new server, compared with making a fourth copy
+  first_write    writing and syncing 4 KiB in a coded chunk, compared with the time to copy one chunk
 
-With --seaweedfs, SeaweedFS takes turns too, on six volume servers. Its only code is 10+4. That needs root.
+With --seaweedfs (needs root), SeaweedFS is measured too, on six volume servers. It supports only the code 10+4.
 """
 import argparse
 import json
@@ -30,7 +30,7 @@ from peer_clusters import SeaweedFS
 MIB, CHUNK_MIB, SERVERS, PASSES = 1 << 20, 64, 6, 4
 ROWS = {"space": "x", "seq_read": "MiB/s", "rand_read_4k": "io/s", "degraded_read": "MiB/s", "coding": "MiB/s",
         "rebuilding": "MiB/s", "first_write": "ms"}
-Figures = dict[str, float]  # by row
+Figures = dict[str, float]  # the result of each measurement, by its name in ROWS
 
 
 def declare(parser: argparse.ArgumentParser) -> None:
@@ -78,7 +78,11 @@ class Round:
         return all(sum(piece["live"] for piece in chunk.get(kind, [])) == count for chunk in chunks)
 
     def busy(self, command: list[object], done: Callable[[], bool]) -> tuple[float, float]:
-        """Seconds from the command until the first and the last unfinished file. Asking would take processor time."""
+        """Runs `command` and waits until done(). Returns the seconds from its start until an unfinished file was first
+        seen, and last seen, in a chunkserver's tmp directory.
+
+        It watches those directories because polling the metaserver with done() would cost processor time.
+        """
         folders = list(self.cluster.folder.glob("chunkserver-*/tmp"))
         os.sync()
         begin, seen = time.monotonic(), []
@@ -118,7 +122,7 @@ class Round:
     def compare_with_copies(self) -> None:
         fill(self.cluster.mnt / "copies", self.mib)
         for row in ("seq_read", "rand_read_4k"):
-            # Medians, since a single pass can be off by half.
+            # Take the median of several passes, since a single pass can be off by half.
             turns = [{name: self.read(row, name) for name in in_turn(["coded", "copies"], i)} for i in range(PASSES)]
             self.coded[row] = statistics.median(turn["coded"] for turn in turns)
             self.copies[row] = statistics.median(turn["copies"] for turn in turns)
@@ -131,7 +135,10 @@ class Round:
         self.await_files(SERVERS)
 
     def lose_server(self) -> None:
-        """One with an average share of data parts: parity parts are not missed by readers."""
+        """Kills a chunkserver, and measures degraded reads and rebuilding.
+
+        It picks a server with an average number of data parts, since losing parity parts does not slow readers.
+        """
         chunks = json.loads(self.shoal("stat", "shoal:/coded/file", "--json"))["chunks"]
         holders = [part["name"] for chunk in chunks for part in chunk["parts"] if part["part"] <= 4]
         victim = min(holders, key=lambda name: abs(holders.count(name) - len(holders) / SERVERS))
@@ -179,7 +186,11 @@ def seaweedfs_round(programs: str, mib: int) -> dict[str, Figures]:
             return list(own.glob(f"{server}/*.ec[0-9][0-9]"))
 
         def seconds_of(command: str) -> float:
-            """From the first new shard, as the shell may wait long for its lock. With a sync, which Shoal does too."""
+            """Runs a `weed shell` command, and returns the seconds from its first new shard until all is synced.
+
+            The time before that shard is left out, as the shell may wait long for its lock. The sync is included
+            because Shoal syncs too.
+            """
             before = shards()
             forget([*own.glob("volume?/*.dat"), *before])
             with ThreadPoolExecutor() as pool:
@@ -197,7 +208,7 @@ def seaweedfs_round(programs: str, mib: int) -> dict[str, Figures]:
             return read_rate(row, peer.mount / "coded", mib)
 
         fill(peer.mount / "coded", mib)
-        time.sleep(7)  # the master learns the volumes' sizes every five seconds
+        time.sleep(7)  # wait until SeaweedFS's master knows the volumes' sizes, which it learns every five seconds
         figures = {"coding": mib / seconds_of("ec.encode -fullPercent=0.001 -quietFor=1s")}
         if any(file.stat().st_size > MIB for file in own.glob("volume?/*.dat")):
             raise Failed("SeaweedFS has not coded all volumes")

@@ -1,9 +1,11 @@
-"""What a change feed costs, and how soon and how fast it delivers.
+"""Measures the cost, latency and throughput of a change feed (the log of changes below a directory).
 
-create: as in 'tools/bench cores', by turns on a cluster with a feed over the files and on one without.
-delivery: from the return of mkdir, and of the close of a written file, to its line from 'shoal watch'.
-list: 'shoal changes list' over all those creates; and over a chmod of each file after a restart, when the metaserver
-has to find their names.
+create: the create workload of 'tools/bench cores', alternately on a cluster with a feed and on one without.
+
+delivery: the time from the return of mkdir, or of the close of a written file, until 'shoal watch' prints the change.
+
+list: the rate of 'shoal changes list' over all those creates. Then its rate over a chmod of each file after a restart
+of the metaserver, which then has to find the files' names.
 """
 import argparse
 import os
@@ -35,7 +37,9 @@ def deliveries(cluster: BenchCluster) -> None:
         for change in ("created", "closed"):
             times = []
             for number in range(DELIVERIES):
-                time.sleep(random.uniform(0, 0.1))  # or each change would come just after a sync
+                # Pause at random. The feed delivers a change once it is synced, so the next change would otherwise
+                # always come just after a sync.
+                time.sleep(random.uniform(0, 0.1))
                 path = cluster.mnt / f"{change}-{number}"
                 if change == "created":
                     path.mkdir()

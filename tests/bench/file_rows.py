@@ -1,4 +1,4 @@
-"""The rows of `tools/bench run`: large files, many files, and a source tree."""
+"""The workloads of `tools/bench run`, each a row of the result table: large files, many files, and a source tree."""
 import math
 import os
 import subprocess
@@ -11,7 +11,7 @@ from row_timing import Action, Workload
 
 TREE = "/usr/include/c++"
 RANDOM_PAGE = os.urandom(4096)
-CACHED_ROW = "stat_warm_4proc"  # the kernel answers it alone, where a file system lets it
+CACHED_ROW = "stat_warm_4proc"  # if the file system lets the kernel cache attributes, this measures only the kernel
 
 
 def add_r(path: str) -> None:
@@ -32,14 +32,14 @@ def read_page(path: str) -> None:
 
 
 class FileRows(Workload):
-    """Later rows use the files of earlier ones."""
+    """The file workloads, one for each row_* method. Later ones use the files that earlier ones have created."""
     UNITS = {"seq_write": "MiB/s", "seq_rewrite": "MiB/s", "seq_read": "MiB/s", "seq_read_4jobs": "MiB/s",
              "rand_read_4k": "io/s", "rand_write_4k": "io/s", "fdatasync_4k": "io/s", "create_1proc": "files/s",
              "create_4proc": "files/s", "stat_cold_4proc": "files/s", "stat_warm_4proc": "files/s",
              "ls_l_cold": "files/s", "rename_4proc": "files/s", "rename_own": "files/s", "unlink_4proc": "files/s",
              "unlink_own": "files/s", "smallfile_write_4k": "files/s", "smallfile_read_4k": "files/s",
              "untar": "files/s", "grep_r": "files/s", "cp_r": "files/s", "diff_r": "files/s", "rm_rf": "files/s"}
-    archive, entries = "", 0  # of the source tree, once it is packed
+    archive, entries = "", 0  # the path of the source tree's tar file, and its number of entries; set by pack_tree
 
     # ---- rows: large files ----
 
@@ -93,8 +93,9 @@ class FileRows(Workload):
 
     def row_stat_warm_4proc(self) -> float:
         files = self.names("e4", self.count)
-        self.spread(4, os.stat, files)  # others may have run since
-        # One pass takes milliseconds, much of them for ending the processes: so it is made longer, not repeated.
+        self.spread(4, os.stat, files)  # warm the caches again: another benchmark may have dropped them
+        # One pass over the files takes milliseconds, much of it for ending the worker processes. So lengthen the list
+        # until one run takes long enough, instead of repeating short runs.
         least = self.least_seconds or 0.2
         while True:
             seconds = self.spread(4, os.stat, files)
@@ -112,7 +113,11 @@ class FileRows(Workload):
         return self.count / self.spread(1, list_all, [self.path("e4")])
 
     def on_new_files(self, function: Action, old: bool) -> float:
-        """`old`: the mount has no lease from making them."""
+        """Creates files, and returns the rate of `function` on them.
+
+        If `old`, caches are dropped first, so that the mount no longer has the leases that it got by creating the
+        files.
+        """
         files = self.names("n%d" % time.monotonic_ns(), self.count)
         self.writing(4, make_empty, files)
         if old:
@@ -181,7 +186,7 @@ class FileRows(Workload):
     def row_rm_rf(self) -> float:
         return self.tree_row("rm -rf tree tree2", times=2, writes=True, cold=True)
 
-    # ---- before another pass ----
+    # ---- again_NAME prepares for another pass of row_NAME ----
 
     def again_seq_write(self) -> None:
         os.unlink(self.path("big"))
@@ -202,7 +207,7 @@ class FileRows(Workload):
         self.set_aside("tree2")
 
     def again_diff_r(self) -> None:
-        self.again_cp_r()  # the first pass read a fresh copy, too
+        self.again_cp_r()  # make a new copy, since the first pass also read a new one
         self.row_cp_r()
 
     def again_rm_rf(self) -> None:

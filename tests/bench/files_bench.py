@@ -1,13 +1,14 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""Whether a file system of millions of files is as fast as one of a hundred thousand: files_bench.py BUILD
+"""Checks whether a file system with millions of files is as fast as one with 100,000: files_bench.py BUILD
 
-Fills a new cluster with --files empty files and --small files of 4 KiB, half of each in a tree and half in one
-directory. A second cluster keeps the first hundred thousand. At 1, 3, 10, 30 ... times that number, and at the end,
-both do the same by turns in new mounts, so that a machine that is slower for a while is so for both. A ratio is the
-large cluster's rate to the small one's, the median of the rounds.
+Fills a new cluster with --files empty files and --small files of 4 KiB, half of each kind in a tree and half in one
+directory. A second cluster stays at 100,000 empty files. When the first has 100,000, 300,000, 1,000,000 ... files, and
+at the end, both run the same workloads in new mounts. They alternate, so that a temporary slowdown of the machine
+affects both. A ratio is the large cluster's rate divided by the small one's, as the median of the rounds.
 
-Making ten million files takes most of an hour. With --made-up the large cluster begins with so many more, which the
-target make_up_files writes straight into its database, a thousand to a directory; then only the end is compared.
+Creating ten million files takes most of an hour. With --made-up N the large cluster starts with N additional files,
+which the target make_up_files writes straight into its database, a thousand to a directory. The clusters are then
+compared only at the end.
 """
 import argparse
 import contextlib
@@ -31,14 +32,14 @@ from processor_time import memory_of
 WORKERS = 4
 FIRST = 100_000
 PER_FOLDER = 1000
-SAMPLE = 4000  # files of one row
+SAMPLE = 4000  # the number of files that one measurement uses
 PAGE = os.urandom(4096)
 
 
 def name_of(kind: str, number: int) -> str:
-    """Even numbers lie in the tree, odd ones in one directory."""
+    """Returns a file's path. Except for synthetic files ("m"), even numbers are in a tree and odd ones in flat/."""
     if kind == "m":
-        return f"from-{number - number % PER_FOLDER}/document-{number:07}.txt"  # as in made_up_files.h
+        return f"from-{number - number % PER_FOLDER}/document-{number:07}.txt"  # as in made_up_layout.h
     folder = number // (2 * PER_FOLDER)
     return f"flat/{kind}{number}" if number % 2 else f"tree/{folder // 100}/{folder % 100}/{kind}{number}"
 
@@ -65,7 +66,7 @@ def read(path: str) -> None:
 
 
 class FilledCluster(BenchCluster):
-    """Knows how many files of each kind it has: "e" empty, "s" small, "m" made up."""
+    """A cluster that counts its files by kind: "e" empty, "s" small (4 KiB), "m" written by make_up_files."""
 
     def __init__(self, shoal: Path, folder: Path) -> None:
         super().__init__(Build("Shoal", str(shoal), []), folder)
@@ -88,15 +89,17 @@ class FilledCluster(BenchCluster):
             end = min(count, self.has[kind] + 5 * FIRST)
             self.rate(make, [name_of(kind, number) for number in range(self.has[kind], end)])
             self.has[kind] = end
-            self.remount()  # the kernel and the mount would keep them all
+            self.remount()  # or the kernel and the mount would keep every new file in memory
 
     def any_of(self, kind: str) -> list[str]:
-        """The mount knows their directories then. Made-up files count as empty ones."""
+        """Returns the paths of up to SAMPLE random files of that kind. Kind "e" (empty) includes the synthetic files.
+        """
         own = self.has[kind]
         count = own + (self.has["m"] if kind == "e" else 0)
         numbers = random.sample(range(count), min(SAMPLE, count))
         names = [name_of(kind, number) if number < own else name_of("m", number - own) for number in numbers]
-        # Else a file of the large cluster would cost two look-ups, as nearly each lies in another directory.
+        # Look up the files' directories now, before the timing. In the large cluster nearly every file is in a
+        # different directory, and would otherwise cost two look-ups.
         self.rate(look_up, sorted({os.path.dirname(name) for name in names}))
         return names
 
@@ -108,11 +111,12 @@ class FilledCluster(BenchCluster):
 
     def cache_tables(self) -> None:
         for table in (self.folder / "metaserver" / "db").glob("*.ldb"):
-            with contextlib.suppress(FileNotFoundError):  # it was merged into others
+            with contextlib.suppress(FileNotFoundError):  # LevelDB has just compacted it away
                 table.read_bytes()
 
     def rows(self, cached: bool) -> dict[str, float]:
-        """Leaves the files as they were."""
+        """Measures each workload and returns its files per second. Afterwards the cluster has the same files as before.
+        """
         self.remount()
         if cached:
             self.cache_tables()
@@ -126,14 +130,15 @@ class FilledCluster(BenchCluster):
         return rates
 
     def memory(self, name: str) -> int:
-        """MB, without mapped files."""
+        """Returns the server's resident memory in MB, not counting mapped files."""
         return memory_of(self.pid(name)) // 10**6
 
     def on_disk(self, name: str) -> int:
         return int(subprocess.check_output(["du", "-sB1", self.folder / name]).split()[0])
 
     def restart(self, name: str) -> float:
-        """Seconds from kill -9 until `shoal dev start` has written a file with all its copies."""
+        """Kills and restarts a server. Returns the seconds until `shoal dev start` has written a file with all copies.
+        """
         pid, begin = self.pid(name), time.monotonic()
         gone = os.pidfd_open(pid)
         os.kill(pid, signal.SIGKILL)
@@ -150,7 +155,7 @@ def started(shoal: Path, folder: Path, made_up: int = 0) -> Iterator[FilledClust
         subprocess.run([shoal.with_name("make_up_files"), folder / "metaserver", str(made_up)], check=True)
         cluster.has["m"] = made_up
     try:
-        cluster.dev("start", "--replicas", "1" if made_up else "3")  # as the made-up root says
+        cluster.dev("start", "--replicas", "1" if made_up else "3")  # make_up_files sets the default to one copy
         for name in ("flat", "tree"):
             (cluster.mnt / name).mkdir()
             cluster.run("replicas", "set", "3", cluster.mnt / name)

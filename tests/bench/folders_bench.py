@@ -1,4 +1,6 @@
-"""The verbs run, turns, apps and compare of tools/bench: rounds of rows in given directories, and their tables."""
+"""The subcommands run, turns, apps and compare of tools/bench: they run workloads in given directories, and print
+tables.
+"""
 import argparse
 import json
 import os
@@ -17,7 +19,7 @@ from row_timing import Action, Side, Stopwatch, Workload
 
 
 def declare_rows(parser: argparse.ArgumentParser, many_barriers: bool = False) -> None:
-    """What the usage text calls "the options of run"."""
+    """Adds the options that the usage text of tools/bench calls "the options of run"."""
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--seconds", type=positive,
                         help="of each row, at least (default: 3, and 10 for random I/O; with --quick 0 and 5)")
@@ -62,7 +64,7 @@ def empty_folder(path: str) -> str:
 
 
 def measure(bench: Workload, name: str, unit: str) -> float | None:
-    """The row's rate; None when it fails, which is told, and the others run."""
+    """Runs one workload, and prints and returns its rate. If it fails, prints the error and returns None."""
     try:
         with Stopwatch() as watch, bench.as_user():
             rate, processor, switches = bench.rate(name)
@@ -76,7 +78,7 @@ def measure(bench: Workload, name: str, unit: str) -> float | None:
 
 def measure_rounds(sides: Sequence[Side], options: argparse.Namespace, headings: bool, before_row: Action | None = None,
                    before_turn: Action | None = None) -> dict[str, list[list[float]]]:
-    """For each row and round, the rate of each side. A row that has failed anywhere has no rounds."""
+    """Returns rates[workload][round][side]. A workload that failed in any round or directory has an empty list."""
     sides = [replace(side, folder=empty_folder(side.folder)) for side in sides]
     kind: type[Workload] = AppRows if options.verb == "apps" else FileRows
     rates: dict[str, list[list[float]]] = {name: [] for name in chosen(options.only, list(kind.UNITS))}
@@ -117,7 +119,11 @@ def alone(side: Side, options: argparse.Namespace) -> int:
 
 def by_turns(sides: Sequence[Side], options: argparse.Namespace, before_row: Action | None = None,
              before_turn: Action | None = None) -> int:
-    """As alone(), with ratios of the first side to the others. `before_row` gets a name, `before_turn` a folder."""
+    """Measures several directories alternately, and prints their rates and the ratios of the first to the others.
+
+    `before_row` is called with each workload's name, and `before_turn` with each directory before the workload runs
+    there. Returns the exit code.
+    """
     rates = measure_rounds(sides, options, True, before_row, before_turn)
     result = {name: {"rates": [statistics.median(r) for r in zip(*rounds, strict=True)],
                      "ratios": [statistics.median(r[0] / r[i] for r in rounds) for i in range(1, len(sides))]}

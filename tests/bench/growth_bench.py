@@ -1,8 +1,8 @@
-"""What a small replica and a disk cost real servers, at two sizes that are ten times apart. Needs root.
+"""Measures what small replicas and many disks cost real servers, at two sizes a factor of ten apart. Needs root.
 
-replicas  four chunkservers with files of 4 KiB: memory, reads at a start, a metaserver's restart, and healing
-disks     chunkservers of 12 disks, each a tmpfs: statfs, and the share of the writes that a new disk gets
-With --moosefs, MooseFS 4 heals as many files in the same run. Its disks, like Shoal's, sync each copy.
+replicas  four chunkservers with files of 4 KiB: memory, reads at startup, a metaserver's restart, and repair
+disks     chunkservers with 12 disks, each a tmpfs: statfs, and the share of the writes that a new disk gets
+With --moosefs, the repair of as many files is also measured on MooseFS 4. Like Shoal, it is set to sync each copy.
 """
 import argparse
 import json
@@ -22,8 +22,8 @@ from processor_time import ProcessMeter, memory_of
 
 PAGE = os.urandom(4096)
 PER_DIRECTORY, DISKS_PER_SERVER, DISK_MIB = 1000, 12, 4096
-STARTED_AT_ONCE = 64  # the most chunkservers that 'shoal dev start' takes
-HEAL_SECONDS = 120  # after which the rate until then counts
+STARTED_AT_ONCE = 64  # the largest --chunkservers that 'shoal dev start' accepts
+HEAL_SECONDS = 120  # stop measuring a repair after this long, and report the rate so far
 Rows = dict[str, float]
 
 
@@ -57,7 +57,10 @@ def await_quiet(pid: int) -> None:
 
 
 def heal_rate(copied: Callable[[], float], lost: float, every: float) -> float:
-    """Copies in a second, from the first that is seen: each system waits a while before it begins."""
+    """Returns the replicas repaired per second, polling copied() every `every` seconds until it reaches `lost`.
+
+    Timing starts at the first copy, since each system waits a while before it begins to repair.
+    """
     deadline = time.monotonic() + 900
     while (first := copied()) <= 0:
         if time.monotonic() > deadline:
@@ -96,7 +99,10 @@ def measure_heal(cluster: BenchCluster) -> Rows:
 
 
 def measure_restart(cluster: BenchCluster) -> float:
-    """Seconds of the namespace thread, with what the writer's 20 files a second take."""
+    """Kills and restarts the metaserver, and returns the processor seconds of its main thread until it is idle again.
+
+    They include serving a writer that creates up to 20 files a second meanwhile.
+    """
     done = threading.Event()
 
     def write() -> None:
@@ -155,7 +161,10 @@ def measure_moosefs(programs: str, files: int) -> float:
 
 
 def give_disks(cluster: BenchCluster, server: str, stack: ExitStack) -> list[Path]:
-    """To a stopped server. Its directory moves to the last one: on a larger file system it would get most writes."""
+    """Gives a stopped chunkserver 12 tmpfs disks, and returns their mount points.
+
+    Its existing data directory moves to the last disk. Left on a larger file system, it would get most of the writes.
+    """
     disks = [cluster.folder / f"{server}-disk-{number}" for number in range(DISKS_PER_SERVER)]
     for disk in disks:
         disk.mkdir()
@@ -179,7 +188,9 @@ def measure_disks(build: Build, servers: int) -> Rows:
             cluster.chunkservers.append(f"chunkserver-{number}")
         cluster.stop(*cluster.chunkservers)
         first, *_ = [give_disks(cluster, server, stack) for server in cluster.chunkservers]
-        for disk in first[1:]:  # the first is the new disk; with more ballast, new chunks would go to other servers
+        # Put a little ballast on all disks except the first, which then is the emptiest, like a new disk. With more
+        # ballast, new chunks would go to other servers.
+        for disk in first[1:]:
             call("fallocate", "--length=8M", disk / "ballast")
         cluster.start(*cluster.chunkservers, seconds=120)
         wait_for("the cluster to be well", cluster.is_well, 300)

@@ -1,4 +1,4 @@
-// Files that are written straight into a new database, for benchmarks that need millions.
+// Writes synthetic ("made-up") files straight into a new metaserver database, for benchmarks that need millions.
 #pragma once
 
 #include <fmt/format.h>
@@ -19,7 +19,8 @@
 
 namespace shoal::meta {
 
-// So many files, in directories below the root. A plain value.
+// Computes the inode numbers, names and database keys of `count` synthetic files. They are in directories of 1,000
+// files each, directly below the root.
 struct MadeUpFiles {
   static constexpr uint64_t kPerDirectory = MadeUpLayout::kPerDirectory;
   static constexpr uint32_t kFirstOwner = 100'000;
@@ -36,7 +37,8 @@ struct MadeUpFiles {
   Key KeyOf(uint64_t file) const { return DentryKey(DirectoryOf(file), Bucket(NameOf(file))); }
 };
 
-// Writes all records in the order of their keys, which leaves LevelDB nothing to merge. Aborts on errors.
+// Writes the records of the synthetic files into a metaserver's database. It writes them in key order, so that LevelDB
+// has nothing to merge. Aborts on errors.
 class MadeUpWriter {
  public:
   MadeUpWriter(Database& database, const MadeUpLayout& layout, uint32_t owners)
@@ -51,7 +53,8 @@ class MadeUpWriter {
       PutServers();
     }
     Flush();
-    // This empties the log, in which a metaserver would take batches without transaction numbers for damage.
+    // CompactRange empties LevelDB's write-ahead log. The batches written above have no transaction numbers, so a
+    // metaserver that found them in the log would report corruption.
     const Key commit = CommitKey();
     const leveldb::Slice first = SliceOf(commit);
     database_.db()->CompactRange(&first, &first);
@@ -207,8 +210,9 @@ class MadeUpWriter {
   leveldb::WriteBatch batch_;
 };
 
-// `database` is new. With `servers`, the files have chunks, as MadeUpLayout says. With `owners`, they belong in turn
-// to so many users from kFirstOwner on, and to the groups of the same numbers.
+// Writes `count` synthetic files into `database`, which must be new. If `servers` is not 0, each file gets a chunk,
+// placed as MadeUpLayout says. If `owners` is not 0, the files belong round-robin to that many users, starting at uid
+// kFirstOwner, and each gid equals the uid.
 inline MadeUpFiles MakeUpFiles(Database& database, uint64_t count, uint32_t servers = 0, uint32_t owners = 0) {
   return MadeUpWriter(database, {.files = count, .servers = servers}, owners).Run();
 }

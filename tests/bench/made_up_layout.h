@@ -1,4 +1,5 @@
-// Where the chunks of made-up files lie. It is computed, so that a played server need not remember its replicas.
+// Computes which servers hold the chunks of a benchmark's synthetic files, so that a simulated chunkserver need not
+// store a list of its replicas.
 #pragma once
 
 #include <fmt/format.h>
@@ -9,15 +10,16 @@
 
 namespace shoal {
 
-// Each file has one chunk with three copies in three racks. Files, servers and copies count from 0. A *stripe* is as
-// many consecutive files as there are servers; every server has each of the three copies once in it. A plain value.
+// The placement of synthetic files. Each file has one chunk, with three copies in three racks. Files, servers and
+// copies are numbered from 0. A *stripe* is a run of as many consecutive files as there are servers. In each stripe,
+// every server holds one first, one second and one third copy.
 struct MadeUpLayout {
   static constexpr uint32_t kCopies = 3, kServersPerRack = 10, kFileBytes = 4096;
   static constexpr uint32_t kFewestServers = (kCopies + 1) * kServersPerRack;
   static constexpr uint64_t kPerDirectory = 1000;
 
-  uint64_t files = 0;    // a multiple of `servers`
-  uint32_t servers = 0;  // 0: the files are empty
+  uint64_t files = 0;    // the number of files; must be a multiple of `servers`
+  uint32_t servers = 0;  // the number of chunkservers; if 0, the files are empty and have no chunks
 
   bool IsValid() const { return servers >= kFewestServers && files > 0 && files % servers == 0; }
   uint64_t stripes() const { return files / servers; }
@@ -37,7 +39,8 @@ struct MadeUpLayout {
   }
 
  private:
-  // From the first copy. It varies with the stripe, so that a server shares chunks with many others.
+  // Returns how many server numbers lie from a chunk's first copy to copy `copy`. The distance varies with the stripe
+  // (a run of `servers` files), so that each server shares chunks with many others.
   uint32_t Distance(uint64_t stripe, uint32_t copy) const {
     const uint32_t third = servers / kCopies;
     const uint64_t scattered = (stripe * kCopies + copy) * 0x9e3779b97f4a7c15 >> 32;

@@ -1,5 +1,6 @@
-// Makes the data directory of a metaserver with so many files: make_up_files DIR FILES [SERVERS [OWNERS]].
-// They are empty if SERVERS is 0 or missing, or have their chunks on the servers that play_cluster plays.
+// Creates a metaserver's data directory with FILES synthetic files: make_up_files DIR FILES [SERVERS [OWNERS]].
+// If SERVERS is 0 or missing, the files are empty. Otherwise each has a chunk on the chunkservers that the program
+// play_cluster simulates. OWNERS is the number of users that own the files.
 #include <cstdlib>
 
 #include "tests/bench/made_up_files.h"

@@ -1,7 +1,8 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""What two mounts that change one directory pay for cached names, with each kind of kernel: names_bench.py PROGRAMS
+"""Times mkdir in a directory whose names another mount has cached: names_bench.py PROGRAMS
 
-Older kernels are imitated by leaving features out. The times are medians, and the longest, in milliseconds.
+It runs once for a kernel that lets the mount expire cached names, and once imitating an older one, where they must time
+out. Each figure is the median, and in parentheses the maximum, in milliseconds.
 """
 
 import concurrent.futures

@@ -1,8 +1,10 @@
-// How a client with one request at a time fares at the metaserver, beside another with very many under way.
+// Measures how much a busy client, with DEPTH requests in flight, slows down a client that sends the metaserver one
+// request at a time.
 //
 //   neighbour_bench ADDRESS KEY_FILE [SECONDS [DEPTH]]
 //
-// Use a cluster of `shoal dev start`: the files that this makes stay. DEPTH is 256 at most, and by default.
+// Use a disposable cluster from `shoal dev start`, since the files that this creates are not removed. The default and
+// maximum of DEPTH is 256.
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
@@ -22,7 +24,7 @@ T OrExit(Result<T> result) {
   std::_Exit(1);
 }
 
-// A session without leases, on a thread of its own, that works in a new directory.
+// A minimal client with its own thread and session. It takes no cache leases, and creates files in a new directory.
 class BenchClient {
  public:
   BenchClient(const Address& address, const ClusterKey& key) {
@@ -49,7 +51,7 @@ class BenchClient {
     });
   }
 
-  // The time of each request, sorted.
+  // Keeps `depth` requests in flight up to the time `until`. Returns the latency of each request, sorted.
   std::vector<Duration> Run(pb::Method method, uint32_t depth, SteadyTime until) {
     RunOn(loop_, RunAll(method, depth, until));
     std::ranges::sort(times_);
@@ -102,7 +104,7 @@ class BenchClient {
 };
 
 void Measure(const Address& address, const ClusterKey& key, pb::Method method, int seconds, uint32_t depth) {
-  // New sessions each time, since nothing renews them.
+  // Each run opens a new session, because BenchClient sends no keep-alives and an old session would expire.
   const auto run = [&](uint32_t at_once) {
     return BenchClient(address, key).Run(method, at_once, Now() + seconds * 1s);
   };

@@ -1,6 +1,7 @@
-"""MooseFS 4 and SeaweedFS on this machine: three data servers, three copies, a mount, and otherwise their defaults.
+"""Runs MooseFS 4 and SeaweedFS on this machine, for comparison with Shoal.
 
-Each lives in a network namespace of its own. Its mount may be in a second one, behind a slow link.
+Each has three data servers, three copies and a mount, and mostly default settings. Each runs in its own network
+namespace. Its mount may be in a second namespace, behind a slow link.
 """
 import os
 import re
@@ -18,10 +19,13 @@ SERVERS = (1, 2, 3)
 
 
 class Peer:
-    """Processes in a namespace. Closing `stack` unmounts, ends them and removes the namespace. Needs root."""
+    """A file system to compare, whose processes run in their own network namespace. Needs root.
+
+    Closing `stack` unmounts it, kills its processes and removes the namespace.
+    """
     name: str
-    source: str  # of its programs
-    data_files: str  # a pattern for the files in which its servers keep data
+    source: str  # the packages to install if a program is missing
+    data_files: str  # a glob pattern for the files in which its servers keep data
 
     def __init__(self, programs: str | None, folder: Path, stack: ExitStack, linked: bool = False) -> None:
         self.programs, self.folder, self.stack, self.mount = programs, folder, stack, folder / "mnt"
@@ -43,7 +47,10 @@ class Peer:
         return call(*self.at_client, self.program(name), *words)
 
     def spawn(self, part: str, port: int | None, name: str, *words: str) -> None:
-        """Runs it in the directory `part`, and waits until it listens on `port`, or has mounted."""
+        """Starts the program `name` in the subdirectory `part`.
+
+        Waits until it listens on `port`, if that is given, or until it has mounted, if `part` is "mount".
+        """
         (self.folder / part).mkdir(exist_ok=True)
         log, where = self.folder / f"{part}.log", self.at_client if part == "mount" else self.inside
         with log.open("w") as output:
@@ -65,9 +72,9 @@ class Peer:
         self.processes[part].wait()
 
     def set_idle(self, idle: bool) -> None:
-        """While it is idle, its servers get only the processor time that others leave."""
+        """Sets this system's processes to nice 19 if `idle`, so that they don't slow the one being measured, else 0."""
         for process in self.processes.values():
-            with suppress(OSError):  # it has ended, or the kernel does not schedule by session
+            with suppress(OSError):  # the process has exited, or the kernel has no autogroup scheduling
                 os.setpriority(os.PRIO_PGRP, process.pid, 19 * idle)
                 Path(f"/proc/{process.pid}/autogroup").write_text(str(19 * idle))
 
@@ -80,12 +87,12 @@ class Peer:
         shutil.rmtree(self.folder / "mount")
 
     def remount(self) -> None:
-        """With empty caches."""
+        """Unmounts and mounts again, which empties the client's caches."""
         self.end_mount()
         self.start_mount()
 
     def make_cold(self) -> None:
-        """What is read next comes from the servers' disks. Their metadata stay in memory."""
+        """Empties the caches, so that the next reads come from the servers' disks. Their metadata stays in memory."""
         self.remount()
         forget(self.folder.glob(self.data_files))
 
@@ -133,7 +140,10 @@ class MooseFS(Peer):
         self.spawn("mount", None, "mfsmount", str(self.mount), "-f", "-H", ADDRESS)
 
     def set_syncs(self, syncs: bool) -> None:
-        """Switches HDD_FSYNC_BEFORE_CLOSE. It applies to all writes, so it would be unfair in rows that don't sync."""
+        """Turns MooseFS's HDD_FSYNC_BEFORE_CLOSE on or off.
+
+        It applies to all writes, so leaving it on would be unfair to MooseFS in workloads that don't sync.
+        """
         if syncs != self.syncs:
             self.syncs, expected = syncs, self.reloads() + len(self.servers)
             for i in self.servers:
@@ -166,7 +176,8 @@ class SeaweedFS(Peer):
                   f"-localSocket={self.folder}/filer.sock")
         self.start_mount()
         wait_for("a write to SeaweedFS", lambda: (self.mount / "ready").write_bytes(bytes(100_000)))
-        # It makes three volumes after the first write, and refuses many writes at once until then.
+        # SeaweedFS creates three volumes (nine files, with copies) after the first write. Wait for them, since it
+        # refuses many concurrent writes until they exist.
         wait_for("SeaweedFS's volumes", lambda: len(list(self.folder.glob(self.data_files))) >= 9)
 
     def start_mount(self) -> None:

@@ -1,10 +1,13 @@
-"""Real metaservers against one process that plays a large cluster. Needs etcd, and the targets make_up_files and
-play_cluster.
+"""Measures real metaservers against one process that simulates the chunkservers and clients of a large cluster. Needs
+etcd, and the targets make_up_files and play_cluster.
 
-The files have one chunk of 4 KiB each. While some clients write, standbys join; then the primary, a server and a disk
-are killed, a rack is drained, and a third of the files is deleted. Each line gives what a step cost the primary. The
-run fails if a live server is declared dead, a client loses its session or sees an error, a turn of the namespace thread
-takes over 50 ms of processor time, or a metaserver takes 4 GiB. Each metaserver needs 400 bytes of disk for a file.
+Each file has one chunk of 4 KiB. While some clients write, standby metaservers join; then the primary metaserver and a
+chunkserver are killed, a disk fails, a rack is drained, and a third of the files are deleted. Each line shows what one
+step cost the primary.
+
+The run fails if a live chunkserver is declared dead, a client loses its session or sees an error, one iteration of the
+metaserver's main event loop takes over 50 ms of processor time, or a metaserver uses 4 GiB of memory. Each metaserver
+needs 400 bytes of disk per file.
 """
 import argparse
 import json
@@ -25,8 +28,8 @@ from support.dev_cluster import etcd_of
 LONGEST_TURN, MOST_MEMORY = 0.05, 4 << 30
 KILLED, WITH_BAD_DISK, DRAINED = 15, 25, range(SERVERS_PER_RACK)
 FAULTS = ["join", "takeover", "server", "disk", "drain", "delete"]
-STANDSTILL = 180  # seconds without progress, after which a step has failed
-LOOK_EVERY = 20  # seconds between two runs of `shoal status`, as by an operator
+STANDSTILL = 180  # a step fails after this many seconds without progress
+LOOK_EVERY = 20  # seconds between two runs of `shoal status`, which imitate an operator who is watching
 HEADING = (f"{'step':<24}{'seconds':>8}{'replicas/s':>11}{'thread busy':>12}{'longest turn':>13}{'memory':>10}"
            f"{'stalls':>14}{'compacted':>11}{'longest write':>14}")
 Counts = dict[str, Any]
@@ -64,7 +67,7 @@ class Trial:
         return counts
 
     def surplus(self, counts: Counts) -> int:
-        """Replicas on the played disks beyond those that the files should have."""
+        """Returns the number of replicas on the simulated disks minus the number that the files should have."""
         return int(sum(counts["replicas"]) - COPIES * (self.options.files + counts["written"] - self.deleted))
 
     def count_down(self, what: str, left: Callable[[Counts], float]) -> None:
@@ -80,13 +83,14 @@ class Trial:
             time.sleep(0.5)
 
     def run_timed(self, command: str) -> None:
-        """What it prints goes to the logs."""
+        """Runs a `shoal` command, records its longest duration, and appends its output to log/commands.log."""
         begin = time.monotonic()
         done = self.cluster.shoal(*command.split())
         self.commands[command] = max(self.commands.get(command, 0), time.monotonic() - begin)
         with (self.cluster.folder / "log/commands.log").open("a") as log:
             print(f"$ shoal {command}\n{done.stdout[:20_000]}", file=log)
-        if done.returncode > (command.split()[0] in ("status", "health")):  # their 1 is a warning
+        # For status and health, exit status 1 is only a warning.
+        if done.returncode > (command.split()[0] in ("status", "health")):
             raise Failed(f"shoal {command}: {done.stdout[-600:]}")
 
     def metrics(self) -> dict[str, float]:
@@ -94,7 +98,10 @@ class Trial:
         return {name: float(value) for name, value in found}
 
     def step(self, name: str, work: Callable[[], int | None]) -> None:
-        """`work` returns how many replicas it has dealt with. The figures are of the primary at its end."""
+        """Runs `work`, which returns the number of replicas it handled, and prints one line of figures.
+
+        The figures are those of the metaserver that is primary when the step ends.
+        """
         before, primary, self.longest_write = self.metrics(), self.cluster.primary, 0
         meters = {one: ProcessMeter(pid) for one in self.cluster.metaservers if (pid := self.cluster.pid(one))}
         begin = time.monotonic()
@@ -133,7 +140,9 @@ class Trial:
         self.pause()
 
     def run_commands(self) -> None:
-        """Each change of the root recalls a lease from nearly all clients."""
+        """Times some administrative commands. Those that change the root directory are costly, as the metaserver must
+        recall its cache lease from nearly all clients.
+        """
         for command in ("status", "status --json", "health", "servers", "clients", "df", "mkdir shoal:/quiet",
                         "snapshot create shoal:/quiet first", "snapshot delete shoal:/quiet first"):
             self.run_timed(command)
@@ -150,7 +159,7 @@ class Trial:
             time.sleep(2)
 
     def kill_primary(self) -> int:
-        """It stays down."""
+        """Kills the primary metaserver for good, and waits until clients and chunkservers are back at its successor."""
         resumed = self.counts()["resumed"] + self.options.clients
         self.cluster.stop(self.cluster.primary, how=signal.SIGKILL)
         self.looked = time.monotonic()
@@ -183,7 +192,7 @@ class Trial:
         return COPIES * self.deleted
 
     def settle(self) -> None:
-        """The played disks then have exactly the replicas that the files should have."""
+        """Stops the writers, and waits until the simulated disks hold as many replicas as the files should have."""
         self.cluster.tell("write", 0)
         self.count_down("replicas are missing or left over", lambda counts: abs(self.surplus(counts)))
         self.pause()

@@ -1,4 +1,4 @@
-"""Real metaservers over made-up files, and the process that plays their chunkservers and clients."""
+"""Runs real metaservers with synthetic files, and play_cluster, which simulates their chunkservers and clients."""
 import argparse
 import json
 import signal
@@ -16,7 +16,7 @@ SERVERS_PER_RACK, PER_DIRECTORY, COPIES = 10, 1000, 3  # as in made_up_layout.h
 
 
 class PlayedCluster(BenchCluster):
-    """Only the first metaserver runs at the beginning; see playing()."""
+    """Three real metaservers, and simulated chunkservers and clients. playing() starts only the first metaserver."""
 
     def __init__(self, build: Build, folder: Path) -> None:
         super().__init__(build, folder, metaservers=3, chunkservers=0)
@@ -29,7 +29,7 @@ class PlayedCluster(BenchCluster):
         return self.programs / name
 
     def configure(self) -> str:
-        """Returns the metaservers' addresses."""
+        """Writes the key and the configuration files. Returns the metaservers' addresses, separated by commas."""
         for name in ("etc", "log", "run"):
             (self.folder / name).mkdir(parents=True)
         key = self.folder / "cluster.key"
@@ -47,7 +47,7 @@ class PlayedCluster(BenchCluster):
         return meta
 
     def tell(self, *words: object) -> dict[str, Any]:
-        """One of play_cluster's commands; returns its counts."""
+        """Sends one command to the simulator process, play_cluster, and returns the counters that it answers with."""
         assert self.player.stdin and self.player.stdout
         print(*words, file=self.player.stdin, flush=True)
         line = self.player.stdout.readline()

@@ -1,11 +1,12 @@
-"""Processor time of the machine, of a process and of its threads, from /proc. A meter starts when it is made."""
+"""Measures the processor time of the machine, a process or its threads, from /proc. A meter starts when it is created.
+"""
 import os
 from contextlib import suppress
 from pathlib import Path
 
 
 class MachineMeter:
-    """All processors together. Waiting for a disk counts as idle; time that a hypervisor took counts as busy."""
+    """Measures the load of all processors. Waiting for a disk counts as idle; time stolen by a hypervisor, as busy."""
 
     def __init__(self) -> None:
         self.start = self.ticks()
@@ -21,7 +22,7 @@ class MachineMeter:
 
 
 class ProcessMeter:
-    """One process, in user space and in the kernel."""
+    """Measures one process's user and system time, from now on or, with `from_start`, since it started."""
 
     def __init__(self, pid: int, from_start: bool = False) -> None:
         self.folder = Path(f"/proc/{pid}")
@@ -35,22 +36,23 @@ class ProcessMeter:
     def threads_now(self) -> list[tuple[str, str, float]]:
         found = []
         for task in (self.folder / "task").iterdir():
-            with suppress(FileNotFoundError, ProcessLookupError):  # it has ended
+            with suppress(FileNotFoundError, ProcessLookupError):  # the thread has exited
                 nanoseconds = int((task / "schedstat").read_text().split()[0])
                 found.append((task.name, (task / "comm").read_text().strip(), nanoseconds / 1e9))
         return found
 
     def spent(self) -> tuple[float, list[tuple[str, float]]]:
-        """Seconds in all, with threads that have ended; and name and seconds of each living thread, oldest first."""
+        """Returns the total seconds, including exited threads, and (name, seconds) of each live thread, oldest first.
+        """
         threads = [(name, seconds - self.thread_starts.get(tid, 0)) for tid, name, seconds in self.threads_now()]
         return max(self.total_now() - self.start, sum(seconds for _, seconds in threads)), threads
 
     def thread(self, name: str) -> float:
-        """Seconds of the oldest thread with that name: those that it starts inherit the name."""
+        """Returns the seconds of the oldest thread with that name. Threads that it starts inherit the name."""
         return next(seconds for found, seconds in self.spent()[1] if found == name)
 
 
 def memory_of(pid: int) -> int:
-    """Bytes, without mapped files."""
+    """Returns the process's resident anonymous memory in bytes, which leaves out mapped files."""
     lines = Path(f"/proc/{pid}/status").read_text().splitlines()
     return next((int(line.split()[1]) * 1024 for line in lines if line.startswith("RssAnon")), 0)

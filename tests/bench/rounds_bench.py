@@ -1,12 +1,12 @@
-"""Round trips for each file or operation: the time behind a link with a long delay, divided by that delay.
+"""Counts round trips per file or operation: measures the time over a link with a long delay, and divides by the delay.
 
 The servers' disks are in memory, and each figure comes from a new mount. Processor time counts too, so everything runs
 with real-time priority, and a longer --delay makes a figure more exact. Needs root.
 
-  untar, untar_acl, rsync   directories of 20 files of 4 KiB, and 'shoal sync'; untar_acl below a default ACL
-  ls_l, read_*              such a tree, which another mount wrote; _xattr: each file has an extended attribute;
-                            _shuffled: after the tree has been listed
-  append_*, overwrite_*     4 KiB, and the sync
+  untar, untar_acl, rsync   write directories of 20 files of 4 KiB, then 'shoal sync'; untar_acl below a default ACL
+  ls_l, read_*              list or read a tree that another mount wrote; _xattr: each file has an extended attribute;
+                            _shuffled: in random order, after the tree has been listed
+  append_*, overwrite_*     write 4 KiB and sync it
   replace                   create, write, fsync, and rename over the old file
   sqlite_*                  a transaction with a write-ahead log that still grows, or is reused, or with a journal
   read_back                 not round trips, but the requests to read back 2 MB that were written in pieces of 1,000 bytes
@@ -15,12 +15,12 @@ Variants, which + combines, as in user+quota:
 
   plain     as root, with the cluster's key
   user      as an ordinary user
-  tenant    with a key that has a root
+  tenant    with a client key that is confined to a subdirectory
   setgid    in a set-group-id directory
   quota     under a quota
-  owners    under limits for each user and each group; they spare root, so use user+owners
+  owners    under per-user and per-group quotas; root is exempt from them, so use user+owners
   listed    while a second mount lists the same directories again and again
-  written   the mount that has just written the row's files is still there
+  written   the mount that has just written the row's files stays mounted
 """
 import argparse
 import os
@@ -60,7 +60,7 @@ def declare(parser: argparse.ArgumentParser) -> None:
 
 @contextmanager
 def mounted(shoal: Shoal, name: str, traits: list[str]) -> Iterator[Path]:
-    """The directory /top in a new mount."""
+    """Makes a new mount, and yields the path of the cluster's directory /top in it."""
     point = shoal.folder / name
     shoal.mount_at(point, shoal.folder / "tenant.key" if "tenant" in traits else None)
     try:
@@ -72,7 +72,7 @@ def mounted(shoal: Shoal, name: str, traits: list[str]) -> Iterator[Path]:
 @contextmanager
 def listing(folder: Path) -> Iterator[None]:
     call("ls", "-lR", folder)
-    # With the trap, the shell ends only after `ls`, which keeps the mount in use.
+    # The trap makes the shell wait for a running `ls` before it exits. A leftover `ls` would keep the mount busy.
     lister = subprocess.Popen(["sh", "-c", 'trap exit TERM; while sleep 0.1; do ls -lR "$0"; done', folder],
                               cwd="/", stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
@@ -83,7 +83,7 @@ def listing(folder: Path) -> Iterator[None]:
 
 
 def connect_to_chunkservers(folder: Path) -> None:
-    """A mount does that once, so it is no cost of a row."""
+    """Writes a few files so that the mount connects to the chunkservers now, and not during the timed workload."""
     folder.mkdir()
     for number in range(8):
         with open(folder / str(number), "wb", buffering=0) as file:
@@ -92,7 +92,7 @@ def connect_to_chunkservers(folder: Path) -> None:
 
 
 def run_steps(shoal: Shoal, row: Row, user: int, options: argparse.Namespace) -> tuple[float, dict[str, float]]:
-    """The row's figure, and its requests for each file or operation."""
+    """Runs a workload. Returns its round trips (or READ requests) and its requests by method, each per operation."""
     assert shoal.link
     steps = row.steps(shoal.folder.parent / "sources")
     try:
@@ -136,7 +136,7 @@ def measure(shoal: Shoal, name: str, variant: str, options: argparse.Namespace) 
         call(shoal.build.shoal, "sync", folder)
         if "written" not in traits:
             writer.close()
-        # A client judges its distance by its quickest answers.
+        # Set the delay before mounting: a client decides how much to prefetch from its fastest recent round trip.
         assert shoal.link
         shoal.link.set_round_trip(0 if ROWS[name].long_setup else options.delay / 1000)
         top = stack.enter_context(mounted(shoal, "mnt", traits))
@@ -161,7 +161,7 @@ def start(shoal: Shoal, tenant: bool) -> None:
 def run(options: argparse.Namespace) -> int:
     builds, rows = builds_of(options.bin), chosen(options.only, list(ROWS))
     need_root("makes network namespaces")
-    with suppress(PermissionError):  # as in most containers
+    with suppress(PermissionError):  # most containers forbid real-time priority
         os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(1))
     result: dict[str, dict[str, dict[str, float]]] = {}
     failed = False

@@ -1,4 +1,4 @@
-"""The rows of `tools/bench rounds`. They work in the current directory."""
+"""The workloads of `tools/bench rounds`. They work in the current directory."""
 import os
 import random
 from collections.abc import Callable, Generator, Iterator
@@ -10,22 +10,23 @@ from pathlib import Path
 from bench_parts import GROUP, Failed, call
 from sqlite_logs import LOGS, insert, open_database
 
-DIRECTORIES, FILES = 10, 20  # of a tree, and of each of its directories
+DIRECTORIES, FILES = 10, 20  # the directories in a test tree, and the files in each directory
 PAGE = os.urandom(4096)
 OPERATIONS = 50
 
-# The first step is off the clock. Each step yields the number of files or operations that it has done.
+# A workload, as a generator. The work before its first yield is not timed. Each later yield gives the number of files
+# or operations done since the last one.
 Steps = Generator[int, None, None]
 
 
 @dataclass(frozen=True)
 class Row:
-    """`prepare` runs in another mount than `steps`, which is given the directory that make_sources has filled."""
+    """One workload. `prepare` runs first, in a different mount. `steps` gets the directory that make_sources filled."""
     steps: Callable[[Path], Steps]
     prepare: Callable[[], object] = lambda: None
-    buffers: bool = False  # so `shoal sync` follows, on the clock
-    counts_reads: bool = False  # its figure is the number of requests to chunkservers
-    long_setup: bool = False  # so the link gets its delay only afterwards
+    buffers: bool = False  # if true, it leaves buffered writes, so a `shoal sync` is included in the time
+    counts_reads: bool = False  # if true, the result is the number of read requests to chunkservers, not round trips
+    long_setup: bool = False  # if true, the link gets its delay only after the untimed first step, which would be slow
 
 
 def make_tree(top: Path = Path(), pages: int = 1, attribute: bool = False) -> None:

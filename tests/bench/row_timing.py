@@ -1,9 +1,10 @@
-"""How a row of `tools/bench run` or `apps` is timed: its passes, its barrier, cold caches and workers."""
+"""Times a workload of `tools/bench run` or `apps`: repeats it, syncs at its end, drops caches and starts workers."""
 import argparse
 import contextlib
 import math
 import multiprocessing
-import multiprocessing.heap  # these three now: the user of --real may not be able to read Python's own files
+# Import the next three modules now: with --real, the unprivileged user may be unable to read Python's library later.
+import multiprocessing.heap
 import multiprocessing.popen_fork
 import multiprocessing.synchronize
 import os
@@ -26,19 +27,19 @@ class Side:
     """A directory to measure."""
     name: str
     folder: str
-    barrier: Barrier | str | None = None  # a string is a shell command
-    make_cold: Callable[[], object] | None = None  # empties the caches that the file system has besides the kernel's
+    barrier: Barrier | str | None = None  # the sync that ends a write workload; a string is a shell command
+    make_cold: Callable[[], object] | None = None  # empties the file system's own caches, in its client and its servers
 
 
 def machine_counts() -> Counter[str]:
-    """Ticks of processor time, and context switches."""
+    """Returns the whole machine's busy processor ticks and context switches since boot."""
     lines = dict(line.split(None, 1) for line in Path("/proc/stat").read_text().splitlines())
     user, nice, system, _, _, interrupts, soft = map(int, lines["cpu"].split()[:7])
     return Counter(ticks=user + nice + system + interrupts + soft, switches=int(lines["ctxt"]))
 
 
 class Stopwatch:
-    """Seconds inside a `with`."""
+    """Measures the duration of a `with` block, and stores it in `seconds`."""
 
     def __enter__(self) -> "Stopwatch":
         self.start = time.perf_counter()
@@ -49,11 +50,12 @@ class Stopwatch:
 
 
 class Workload:
-    """One round of rows in one directory. A subclass has the rows.
+    """Runs one round of workloads ("rows") in one directory. A subclass defines the workloads.
 
-    row_NAME makes one pass and returns its rate. again_NAME, where there is one, prepares another pass, off the clock.
+    Its method row_NAME makes one pass and returns the rate. An optional again_NAME prepares another pass, and is not
+    timed.
     """
-    UNITS: dict[str, str]  # of the rows, in the order in which they run
+    UNITS: dict[str, str]  # the unit of each workload, by name, in the order in which they run
 
     def __init__(self, side: Side, options: argparse.Namespace) -> None:
         quick = options.quick
@@ -67,14 +69,17 @@ class Workload:
         self.count: int = options.files or (1000 if quick else 4000)
         self.most_entries = options.files or math.inf
         self.least_seconds = options.seconds or (0 if quick else 3)
-        self.timed = 0.0  # seconds on the clock in this pass
-        self.cost = Counter[str]()  # machine_counts() of those seconds
+        self.timed = 0.0  # the timed seconds of the current pass
+        self.cost = Counter[str]()  # the machine's processor ticks and context switches during the timed seconds
 
     def close(self) -> None:
-        """Removes what the rows have made outside the directory."""
+        """Removes any files that the workloads have created outside the measured directory."""
 
     def rate(self, name: str) -> tuple[float, float, float]:
-        """The rate, and each unit's seconds of processor and switches, over enough passes to fill least_seconds."""
+        """Repeats a workload until it has been timed for least_seconds.
+
+        Returns its rate, and the machine's processor seconds and context switches per unit of work.
+        """
         amount, seconds, cost = 0.0, 0.0, Counter[str]()
         while True:
             self.reset_clock()
@@ -100,7 +105,8 @@ class Workload:
         self.timed += watch.seconds
 
     def set_aside(self, name: str) -> None:
-        """Frees the name. Removing the files would leave the servers work to do during the next pass."""
+        """Renames `name` so that the next pass can reuse it. Deleting it would keep the servers busy during that pass.
+        """
         os.rename(self.path(name), self.path("%s-%d" % (name, time.monotonic_ns())))
 
     def path(self, *parts: str) -> str:
@@ -114,11 +120,11 @@ class Workload:
 
     def settle(self) -> None:
         if self.barrier:
-            with self.as_root():  # the user may not reach the program
+            with self.as_root():  # the unprivileged user may have no access to the barrier's program or path
                 self.barrier()
 
     def forget_data(self) -> None:
-        """fio itself drops the kernel's pages of its file."""
+        """Empties the file system's own caches, if it has a way to. fio itself drops its file from the page cache."""
         if self.make_cold:
             with self.as_root():
                 self.make_cold()
@@ -128,11 +134,11 @@ class Workload:
             self.forget_data()
             return
         os.sync()
-        with contextlib.suppress(OSError):  # not root: names stay warm
+        with contextlib.suppress(OSError):  # only root can drop the dentry and inode caches; otherwise they stay warm
             Path("/proc/sys/vm/drop_caches").write_text("2\n")
 
     def fio(self, path: str, **settings: str | int) -> tuple[float, float]:
-        """One job of fio; (MiB/s, operations/s) over the job's whole time, with the barrier if it writes."""
+        """Runs fio, and returns (MiB/s, operations/s). If it writes, the time includes the final sync (the barrier)."""
         command = ["fio", "--name=job", "--filename=" + path, "--output-format=json", "--invalidate=1",
                    "--group_reporting", "--ioengine=psync", "--thread"]
         command += ["--%s=%s" % item for item in settings.items()]
@@ -151,11 +157,14 @@ class Workload:
         return side["io_bytes"] / 2 ** 20 / seconds, side["total_ios"] / seconds
 
     def spread(self, workers: int, function: Action, items: list[str]) -> float:
-        """Calls function(item) for all items in `workers` processes that start together; seconds of the slowest."""
+        """Calls function(item) for all items in `workers` processes that start together. Returns the elapsed seconds.
+        """
         start = multiprocessing.Barrier(workers + 1)
 
         def work(mine: list[str]) -> None:
-            if self.user:  # a mount reads /proc for each request of a process that could become root again
+            # Give up root for good. For a process that could become root again, the mount reads /proc at every request,
+            # which would distort the result.
+            if self.user:
                 os.setresuid(self.user, self.user, self.user)
             start.wait()
             try:
@@ -180,7 +189,7 @@ class Workload:
         return [self.path(folder, "f%06d" % i) for i in range(count)]
 
     def writing(self, workers: int, function: Action, items: list[str]) -> float:
-        """Items per second, the barrier included."""
+        """Calls `function` on all items in parallel, and returns items per second, including the final sync."""
         seconds = self.spread(workers, function, items)
         with self.clock() as watch:
             self.settle()

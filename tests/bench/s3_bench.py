@@ -1,11 +1,11 @@
-"""The S3 gateway beside its mount, and by turns with SeaweedFS's gateway. The client is curl, over plain HTTP.
+"""Compares Shoal's S3 gateway with its mount and with SeaweedFS's gateway. The client is curl, over plain HTTP.
 
   put_large, get_large   one object; for the mount, fio with fsync
   put_4k, get_4k         16 at a time
   list                   all keys of one directory, 1,000 at a time; they are made through the mount
   complete               the last request of a multipart upload, whose 16 MiB parts were sent four at a time
 
-Both keep three copies. Shoal syncs them before it answers; SeaweedFS does not. --seaweedfs needs root.
+Both systems keep three copies. Shoal syncs them before it answers; SeaweedFS does not. --seaweedfs needs root.
 """
 import argparse
 import json
@@ -47,7 +47,7 @@ class Gateway:
                         "--aws-sigv4", "aws:amz:us-east-1:s3", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
 
     def curl(self, path: str, *words: object) -> str:
-        """curl 7 signs a query as it stands, so its parameters must be sorted."""
+        """Sends a signed request and returns curl's output. Sort the query's parameters: curl 7 signs them as given."""
         return call(*self.command, *words, self.url + path)
 
     def seconds(self, path: str, *words: object) -> float:
@@ -61,7 +61,7 @@ class Gateway:
         (self.folder / "many").mkdir()
         for number in range(keys):
             os.close(os.open(self.folder / f"many/{number}", os.O_CREAT | os.O_WRONLY))
-            if self.name == "Shoal":  # files without the record of an object would be listed faster
+            if self.name == "Shoal":  # add the gateway's metadata attribute; files without it would list unfairly fast
                 os.setxattr(self.folder / f"many/{number}", "user.shoal.s3", b"type=text")
 
     def listing_rate(self, keys: int) -> float:

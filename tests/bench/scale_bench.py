@@ -1,12 +1,12 @@
 #!/usr/bin/env -S PYTHONPATH=tests:tests/cluster/hosts python3
-"""How much more a cluster carries with more servers: scale_bench.py BUILD [options]
+"""Measures how a cluster's throughput grows with the number of servers: scale_bench.py BUILD [options]
 
-Every server and client is a machine of its own (network namespaces, tests/cluster/hosts) with a slow link, so that the
-links are the limit and not the processors that all of them share: the table tells how busy those are. There are as
-many clients as chunkservers. Each writes files with several jobs (synced, three copies), and then reads what others
-have written. Prints a table; with --svg it draws it, too.
+Every server and client is a simulated machine (network namespaces, tests/cluster/hosts). Chunkservers and clients have
+slow links, so that the links are the limit and not the shared processors; the table shows how busy those are. There are
+as many clients as chunkservers. Each client writes files with several jobs (synced, three copies), and then reads what
+the others have written. Prints a table; with --svg it also draws a chart.
 
-Needs root. A server's share counts as 1.00 when each one that was added carries as much as each of the first.
+Needs root. "A server's share" is 1.00 if each added server contributes as much as a server of the first cluster size.
 """
 import argparse
 import json
@@ -23,7 +23,7 @@ import time
 Row = dict[str, float]
 
 
-# ---- on a client ----
+# ---- the workload, which runs on each client ----
 
 def write_files(mine: str, job: int, _: int, size: int, spans: list[tuple[float, int]], end: float) -> None:
     bytes_ = os.urandom(size)
@@ -41,7 +41,7 @@ def read_files(mine: str, job: int, jobs: int, size: int, spans: list[tuple[floa
     top = pathlib.Path(mine).parent
     theirs = sorted(str(path) for folder in top.iterdir() if str(folder) != mine for path in folder.iterdir())
     random.Random(mine).shuffle(theirs)
-    theirs = theirs[job::jobs]  # two that read one file at the same time get it by one transfer
+    theirs = theirs[job::jobs]  # each job reads different files: concurrent reads of one file would share a transfer
     while time.monotonic() < end:
         for path in theirs:
             file = os.open(path, os.O_RDONLY)
@@ -54,7 +54,7 @@ def read_files(mine: str, job: int, jobs: int, size: int, spans: list[tuple[floa
 
 
 def work(what: str, mine: str, jobs: int, size: int, begin: float, end: float) -> None:
-    """Prints how many bytes went through between the two times."""
+    """Runs `jobs` writing or reading threads, and prints the bytes that they completed between `begin` and `end`."""
     os.makedirs(mine, exist_ok=True)
     spans: list[tuple[float, int]] = []
     run = write_files if what == "write" else read_files
@@ -66,10 +66,10 @@ def work(what: str, mine: str, jobs: int, size: int, begin: float, end: float) -
     print(sum(size for at, size in spans if begin <= at < end))
 
 
-# ---- the machines ----
+# ---- setting up and measuring the cluster ----
 
 class Load:
-    """What share of this machine's processors was busy, and by the processes of the cluster and its clients."""
+    """Measures the busy share of the machine's processors: in all, and for the cluster's and clients' processes."""
 
     def __init__(self) -> None:
         self.all, self.idle, self.ours = self.now()
@@ -82,7 +82,7 @@ class Load:
             try:
                 fields = stat.read_text().rpartition(")")[2].split()
             except OSError:
-                continue  # it has ended
+                continue  # the process has exited
             ours += int(fields[11]) + int(fields[12])
         return sum(ticks), ticks[3] + ticks[4], ours
 
@@ -93,7 +93,7 @@ class Load:
 
 
 def carried(names: list[str]) -> list[int]:
-    """Bytes that went to each of these machines so far, and then those that came from each."""
+    """Returns the bytes sent so far to each of these machines, followed by the bytes received from each."""
     links = json.loads(subprocess.run(["ip", "-json", "-statistics", "link"], check=True, capture_output=True).stdout)
     by_name = {link["ifname"]: link["stats64"] for link in links}
     return [by_name[name][way]["bytes"] for way in ("tx", "rx") for name in names]
@@ -154,10 +154,10 @@ def measure(options: argparse.Namespace, servers: int) -> Row:
     return row
 
 
-# ---- what came of it ----
+# ---- the table and the chart ----
 
 def share(rows: list[Row], what: str, row: Row) -> float:
-    """What each added server carries, of what each of the first ones does."""
+    """Returns the throughput per server added since the first row, divided by the first row's throughput per server."""
     first = rows[0]
     if row is first:
         return 1.0
@@ -177,7 +177,7 @@ def table(rows: list[Row]) -> str:
 
 
 def draw(rows: list[Row], megabits: int) -> str:
-    """Lines of what was measured, and dashed ones of what the first servers promise."""
+    """Returns an SVG chart of the throughput. Dashed lines show linear scaling from the first cluster size."""
     width, height, left, bottom, top = 640, 360, 60, 50, 30
     most_servers = max(row["servers"] for row in rows)
     most = max(rows[0]["read"], rows[0]["write"]) * most_servers / rows[0]["servers"] * 1.05
@@ -226,7 +226,8 @@ def main() -> None:
     parser.add_argument("--jobs", type=int, default=8, help="of each client")
     parser.add_argument("--kib", type=int, default=512, help="size of the files")
     parser.add_argument("--svg", type=pathlib.Path)
-    parser.add_argument("--one", type=int, help=argparse.SUPPRESS)  # so many servers, in namespaces of their own
+    # Internal: measure only this number of servers, in new namespaces, and print the result as JSON.
+    parser.add_argument("--one", type=int, help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.one:
         from hosts import inside_namespaces

@@ -1,4 +1,7 @@
-"""Shoal as it is installed, in network namespaces like its peers. A development cluster would listen on loopback only."""
+"""Runs Shoal's servers in a network namespace, like the file systems it is compared with.
+
+It does not use `shoal dev`, whose clusters listen on loopback only.
+"""
 import json
 import re
 from collections import Counter
@@ -12,13 +15,13 @@ from slow_link import ADDRESS
 
 
 class Shoal(Peer):
-    """Behind a link, its mounts encrypt as on another machine."""
+    """A Shoal cluster. If `linked`, its mounts are behind a slow link, and encrypt as they would on another machine."""
     source, data_files = "Shoal", "chunkserver?/**/*"
 
     def __init__(self, build: Build, folder: Path, stack: ExitStack, linked: bool = False) -> None:
         super().__init__(str(Path(build.shoal).parent), folder, stack, linked)
         self.name, self.build, self.key = build.name, build, folder / "cluster.key"
-        # The guide to installing puts this option into fstab; older releases refuse it.
+        # Mount with cache_root_acl, as the installation guide does, unless this is an older release that refuses it.
         has_option = "cache_root_acl" in call(build.shoal, "mount", "--help")
         self.mount_options = "nosharecache" + (",cache_root_acl" if has_option else "")
         self.metaservers = [f"{ADDRESS}:7600"]
@@ -31,7 +34,7 @@ class Shoal(Peer):
                    f"--data={self.folder}/{kind}{number}", f"--listen={ADDRESS}:{port}", f"--key={self.key}", *flags)
 
     def start(self, standbys: bool = False, encrypted: bool = False) -> None:
-        """Without a mount. `encrypted`: between the servers too."""
+        """Starts the servers, but no mount. If `encrypted`, the connections between servers are encrypted too."""
         call(self.build.shoal, "key", "create", self.key)
         if encrypted:
             self.key.write_text(self.key.read_text() + "plain = none\n")
@@ -53,7 +56,7 @@ class Shoal(Peer):
         return sum(member["state"] == "in_sync" for member in members)
 
     def mount_at(self, point: Path, key: Path | None = None) -> None:
-        """With a process of its own."""
+        """Mounts the cluster at `point`, with a mount process of its own."""
         point.mkdir(exist_ok=True)
         call(*self.at_client, self.build.shoal, "mount", ",".join(self.metaservers), point, "--key", key or self.key,
              "--log-file", f"{point}.log", "-o", self.mount_options)
@@ -70,7 +73,7 @@ class Shoal(Peer):
         self.unmount_at(self.mount)
 
     def requests(self) -> Counter[str]:
-        """Those that the first metaserver has had, by method, and as READ the reads of all chunkservers."""
+        """Returns the first metaserver's request counts by method, and under "READ" the reads of all chunkservers."""
         pages = call(*self.inside, "curl", "-sSf", "--noproxy", "*", "http://127.0.0.1:7601/metrics",
                      *(f"http://127.0.0.1:{7611 + 2 * i}/metrics" for i in SERVERS))
         found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\S+)', pages, re.M)

@@ -1,4 +1,6 @@
-"""ext4 on a loop device on slowdisk.c. Its bytes are in memory, so that the machine's own disk plays no part."""
+"""A simulated slow disk: ext4 on a loop device served by slowdisk.c. The data is in memory, so no real disk is
+involved.
+"""
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -10,7 +12,7 @@ from bench_parts import Failed, call, unmount
 
 @dataclass(frozen=True)
 class Model:
-    """How the disk behaves; slowdisk.c explains it."""
+    """A simulated disk's kind ("solid" or "spinning"), delay per request or seek, and transfer rate. See slowdisk.c."""
     kind: str
     delay_us: int
     mib_s: int
@@ -27,7 +29,8 @@ def compile_into(folder: Path) -> Path:
 
 @contextmanager
 def mounted(program: Path, model: Model, folder: Path, mib: int) -> Iterator[Path]:
-    """The root of an empty file system of that size, inside the new directory `folder`. Needs root."""
+    """Mounts an empty ext4 of `mib` MiB on a slow disk in the new directory `folder`, and yields its root. Needs root.
+    """
     image, served, root = folder / "image", folder / "served", folder / "ext4"
     with ExitStack() as undo:
         folder.mkdir()
@@ -42,8 +45,9 @@ def mounted(program: Path, model: Model, folder: Path, mib: int) -> Iterator[Pat
         undo.callback(unmount, served)
         device = Path(call("losetup", "--direct-io=on", "--find", "--show", served / "disk").strip())
         undo.callback(call, "losetup", "--detach", device)
-        # A chunkserver chooses its depth by `rotational`. Requests above 512 KiB would be split or not as their pages
-        # happen to lie in memory, and two halves are served in half the time. Both values can outlast our use.
+        # A chunkserver chooses its queue depth by `rotational`. Requests are capped at 512 KiB: larger ones would be
+        # split or not depending on where their pages lie in memory, and two halves are served in half the time. Both
+        # settings can persist after the loop device is detached, so restore them.
         for name, value in (("rotational", int(model.kind == "spinning")), ("max_sectors_kb", 512)):
             setting = Path("/sys/block", device.name, "queue", name)
             undo.callback(setting.write_text, setting.read_text())

@@ -1,4 +1,5 @@
-"""Network namespaces for a cluster's servers and for its mounts, with slowlink.c between them."""
+"""Network namespaces for a cluster's servers and for its mounts, joined by a link with adjustable delay (slowlink.c).
+"""
 import ctypes
 import itertools
 import os
@@ -12,19 +13,20 @@ from pathlib import Path
 
 from bench_parts import Failed, call
 
-ADDRESS = "10.123.0.1"  # of all servers; MooseFS refuses 127.x between them
+ADDRESS = "10.123.0.1"  # shared by all servers; not 127.x, which MooseFS refuses between its servers
 CLIENT_ADDRESS = "10.123.0.2"
 NUMBERS = itertools.count()
 
 
 class Namespace:
-    """It has only a loopback device, so its ports are free and it reaches nothing else. Closing `stack` removes it."""
+    """A new network namespace with only a loopback device, so all its ports are free. Closing `stack` removes it."""
 
     def __init__(self, address: str, stack: ExitStack) -> None:
         self.name, self.address = f"bench-{os.getpid()}-{next(NUMBERS)}", address
         call("ip", "netns", "add", self.name)
         stack.callback(call, "ip", "netns", "delete", self.name)
-        self.inside = ["nsenter", f"--net=/run/netns/{self.name}"]  # goes before a command
+        # Prefix a command with this to run it in the namespace.
+        self.inside = ["nsenter", f"--net=/run/netns/{self.name}"]
         self.ip("link", "set", "lo", "up")
         self.ip("address", "add", f"{address}/32", "dev", "lo")
 
@@ -61,17 +63,18 @@ class Link:
         stack.callback(self.process.kill)
         self.set_round_trip(0)
         for side in (servers, self.clients):
-            # Large packets keep the link's share of the processors small.
+            # Use a large MTU, so that forwarding the packets takes little processor time.
             side.ip("link", "set", "slow", "mtu", 65000, "txqueuelen", 10000, "up")
         self.route()
 
     def route(self, *settings: object) -> None:
-        """With Linux's usual congestion control, whatever this machine has chosen."""
+        """Sets the routes in both directions. They use CUBIC, Linux's default, whatever this machine is configured for.
+        """
         for here, there in itertools.permutations((self.servers, self.clients)):
             here.ip("route", "replace", there.address, "dev", "slow", "src", here.address, "congctl", "cubic", *settings)
 
     def open_windows(self) -> None:
-        """New connections then spend no round trips on TCP's slow start."""
+        """Enlarges TCP's buffers and initial windows, so that new connections spend no round trips on slow start."""
         for side in (self.servers, self.clients):
             for name in ("tcp_rmem", "tcp_wmem"):
                 call(*side.inside, "sysctl", f"net.ipv4.{name}=4096 {16 << 20} {16 << 20}")
@@ -84,7 +87,7 @@ class Link:
             raise Failed("the slow link has ended; it needs /dev/net/tun")
 
     def round_trip(self, samples: int) -> float:
-        """As measured, in seconds: the kernel adds to the delay."""
+        """Returns the median measured round trip in seconds. The kernel makes it longer than the configured delay."""
         times = []
         with self.clients.udp_socket() as client, self.servers.udp_socket() as server:
             for _ in range(samples):

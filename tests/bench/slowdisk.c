@@ -6,7 +6,8 @@
  * solid     like NVMe, an array or a cloud volume: many requests are served at once, and each takes DELAY_US
  * spinning  one request at a time, in the order of arrival; it takes DELAY_US unless it begins where the last one ended
  *
- * A request also takes its size at MIB_S, unless that is 0. A flush takes DELAY_US.
+ * In addition, a read or write takes the time to transfer its bytes at MIB_S MiB/s, unless MIB_S is 0. A flush takes
+ * DELAY_US.
  */
 #define FUSE_USE_VERSION 314
 #include <errno.h>
@@ -20,7 +21,7 @@
 
 static int image, spinning;
 static long delay_us, mib_s;
-static off_t head; /* of a spinning disk, which has one thread */
+static off_t head; /* where a spinning disk's last request ended; no lock, since that mode is single-threaded */
 
 static void take_time(size_t size, off_t at) {
   const int follows = spinning && at == head;

@@ -2,8 +2,8 @@
  * A link with latency, for kernels without netem: slowlink NAMESPACE NAMESPACE gives each of two network namespaces a
  * device "slow", and carries packets between them. slow_link.py compiles this, and gives the devices their addresses.
  *
- * Each line on standard input is the delay in each direction from then on, in microseconds, and is answered with an
- * empty line. The link ends with its input.
+ * Each line on standard input sets the delay in each direction, in microseconds, and is answered with an empty line.
+ * The program exits at the end of its input.
  */
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -27,7 +27,8 @@ struct packet {
   char bytes[];
 };
 
-/* The packets under way, in the order of their arrival, from `first` to `end`. No packet begins beyond kRingBytes. */
+/* A ring buffer of the packets being delayed, oldest first, from offset `first` to offset `end`. A packet never begins
+ * beyond kRingBytes, but may end there. */
 static _Alignas(8) char ring[kRingBytes + 2 * kMaxPacket];
 static size_t first, end;
 
@@ -46,7 +47,8 @@ static int64_t now_ns(void) {
   return now.tv_sec * kSecond + now.tv_nsec;
 }
 
-/* With the header of IFF_VNET_HDR passed on, neither kernel computes checksums: a network card would do that. */
+/* Creates the TUN device "slow" in a network namespace. Packets keep their IFF_VNET_HDR header, so neither end computes
+ * checksums, just as with a network card that offloads them. */
 static int open_device(const char* namespace) {
   char path[300];
   snprintf(path, sizeof path, "/run/netns/%s", namespace);
@@ -60,7 +62,7 @@ static int open_device(const char* namespace) {
 }
 
 static void take_in(int from, int to, int64_t delay_ns) {
-  if (first == end) first = end = 0; /* stays within the processor's cache */
+  if (first == end) first = end = 0; /* restart an empty ring at 0, to stay within the CPU cache */
   struct packet* packet = at(end);
   packet->size = read(from, packet->bytes, kMaxPacket);
   packet->to = to;
@@ -71,7 +73,7 @@ static void take_in(int from, int to, int64_t delay_ns) {
 int main(int argc, char** argv) {
   if (argc != 3) return fputs("usage: slowlink NAMESPACE NAMESPACE\n", stderr), 2;
   struct pollfd inputs[] = {{open_device(argv[1]), POLLIN, 0}, {open_device(argv[2]), POLLIN, 0}, {0, POLLIN, 0}};
-  /* A cable does not wait for a processor. */
+  /* Use exact timers and real-time priority, so that a busy machine does not add to the delay. */
   prctl(PR_SET_TIMERSLACK, 1);
   sched_setscheduler(0, SCHED_FIFO, &(struct sched_param){.sched_priority = 2});
   for (int64_t delay_ns = 0;;) {

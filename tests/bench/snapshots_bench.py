@@ -1,8 +1,8 @@
-"""Snapshots, quotas and clones in a large file system, with one chunkserver. Needs the target make_up_files.
+"""Measures snapshots, quotas and clones in a large file system, with one chunkserver. Needs the target make_up_files.
 
-The files are empty, and written straight into the metadata. Between two snapshots, random ones are written, renamed
-or removed. Times are those of whole commands. A writer in a second mount overwrites one block with O_DIRECT during
-each snapshot: its longest call includes the copy of that small chunk.
+The files are empty, and written straight into the metaserver's database. Between two snapshots, random files are
+written, renamed or removed. Times are those of whole commands. During each snapshot, a writer in a second mount keeps
+overwriting one block with O_DIRECT. Its longest write ("a writer's pause") includes the copy-on-write of that block.
 """
 import argparse
 import os
@@ -17,9 +17,9 @@ from pathlib import Path
 from bench_cluster import BenchCluster, builds_of, declare_builds, running
 from bench_parts import Failed, call, positive, save_json, scratch, wait_for
 
-PER_DIRECTORY = 1000  # as in made_up_files.h
+PER_DIRECTORY = 1000  # as in made_up_layout.h
 PAGE = os.urandom(4096)
-QUIET = 3  # seconds without a commit, after which the metaserver has nothing left to delete
+QUIET = 3  # after this many seconds without a write to its log, the metaserver is assumed to have finished deleting
 
 
 def declare(parser: argparse.ArgumentParser) -> None:
@@ -39,7 +39,8 @@ def seconds_of(work: Callable[[], object]) -> float:
 
 
 def longest_write(path: Path, working: Path) -> float:
-    """Makes `working`, and writes until that is gone."""
+    """Creates the flag file `working`, and overwrites `path` until the flag is removed. Returns the longest write (s).
+    """
     with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_DIRECT), "wb") as file:
         write = partial(os.pwrite, file.fileno(), PAGE, 0)
         write()
@@ -57,7 +58,7 @@ class Trial:
         self.rows: dict[str, float] = {}
 
     def shoal(self, *words: object) -> float:
-        """Its seconds."""
+        """Runs a `shoal` command, and returns the seconds it took."""
         return seconds_of(lambda: call(self.cluster.build.shoal, *words, "--config", self.cluster.folder / "shoal.conf"))
 
     def note(self, row: str, value: float) -> None:
@@ -65,7 +66,7 @@ class Trial:
         print(f"{row:<52}{value:12.3f}", flush=True)
 
     def metadata_mib(self) -> float:
-        """By a backup: the size of LevelDB's files depends on when it last compacted."""
+        """Returns the size of a metadata backup. The size of LevelDB's files would depend on when it last compacted."""
         backup = self.cluster.folder.parent / "backup"
         self.shoal("meta", "backup", backup)
         size: int = backup.stat().st_size

@@ -1,9 +1,9 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""Standby metaservers on this machine: standby_bench.py BUILD take-over|cost|join [--rounds N] [--files N]
+"""Measures standby metaservers on this machine: standby_bench.py BUILD take-over|cost|join [--rounds N] [--files N]
 
-take-over  from kill -9 or SIGSTOP of the primary to the first fsync that returns; and `meta switch-to`
-cost       creates, renames and synced changes with two standbys against none, by turns
-join       a metaserver joins a file system with so many files, while files are made; needs the target make_up_files
+take-over  the time from kill -9 or SIGSTOP of the primary, or from `meta switch-to`, until an fsync returns
+cost       the rate of creates, renames and synced creates, alternately with two standbys and with none
+join       the time for an empty metaserver to catch up with --files files, under load; needs the target make_up_files
 """
 import argparse
 import contextlib
@@ -30,7 +30,7 @@ def standby_of(cluster: BenchCluster) -> str:
 
 @contextlib.contextmanager
 def cluster_of(build: pathlib.Path, metaservers: int, files: int = 0) -> Iterator[BenchCluster]:
-    """With one chunkserver: no row writes data."""
+    """Runs a cluster with `files` synthetic files. One chunkserver is enough, since no workload writes file data."""
     with scratch() as own:
         if files:
             subprocess.run([build / "bin/make_up_files", own / "c/metaserver", str(files)], check=True)
@@ -80,7 +80,7 @@ def create_synced(folder: pathlib.Path, count: int) -> None:
 
 
 def rate(work: Callable[[pathlib.Path, int], None], folders: list[pathlib.Path], count: int) -> float:
-    """Until the metaserver has all of it durably."""
+    """Runs `work` in all folders in parallel. Returns operations per second, timed until a final fsync returns."""
     begin = time.monotonic()
     with multiprocessing.Pool(PROCESSES) as pool:
         pool.starmap(work, [(folder, count) for folder in folders])

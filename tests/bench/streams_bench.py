@@ -1,4 +1,4 @@
-"""What a large file costs: speed, processor time and system calls for each MiB, plain and encrypted.
+"""Measures the speed, processor time and system calls per MiB of a large file, with and without encryption.
 
 One program writes a file in pieces of 1 MiB and syncs it, with three copies on loopback. Then it reads the file
 through a new mount, with the servers' files out of the page cache. The builds take turns, and each figure is the
@@ -24,7 +24,8 @@ from processor_time import ProcessMeter
 from support.dev_cluster import worker_of
 
 MIB = 1 << 20
-CIPHER_PASSES = {"write": 6, "read": 2}  # each hop encrypts and decrypts
+# How often each byte passes through the cipher: twice per hop, with three hops for a write and one for a read.
+CIPHER_PASSES = {"write": 6, "read": 2}
 THROTTLE = Path("/sys/fs/cgroup/blkio")
 Figures = dict[str, float]
 
@@ -40,7 +41,8 @@ def declare(parser: argparse.ArgumentParser) -> None:
 
 
 def cipher_microseconds() -> float:
-    """For one MiB, in records of 16 KiB."""
+    """Returns the microseconds that AES-128-GCM takes for one MiB in records of 16 KiB, according to `openssl speed`.
+    """
     said = call("openssl", "speed", "-seconds", 1, "-bytes", 16384, "-mr", "-evp", "aes-128-gcm")
     return MIB / float(said.strip().rpartition(":")[2]) * 1e6
 
@@ -60,7 +62,7 @@ class SystemCallMeter:
         self.perf.stdout.readline()
 
     def end(self) -> float:
-        """NaN if they could not be counted."""
+        """Stops counting, and returns the number of system calls, or NaN if perf could not count them."""
         if not self.perf:
             return float("nan")
         self.perf.send_signal(signal.SIGINT)
@@ -71,7 +73,10 @@ class SystemCallMeter:
 
 @contextmanager
 def limited_disk(folder: Path, mib: int, rate: int) -> Iterator[Path]:
-    """ext4 on a loop device. The limit is that of the root cgroup, so that it holds for the kernel's write-back too."""
+    """Mounts ext4 on a loop device that is throttled to `rate` MB/s, and yields its root.
+
+    The limit is set in the root cgroup, so that it also applies to the kernel's write-back.
+    """
     need_root("makes a loop device")
     if not (THROTTLE / "blkio.throttle.write_bps_device").exists():
         raise Failed(f"--disk-rate needs the blkio controller of cgroup v1 at {THROTTLE}")
@@ -157,7 +162,7 @@ def run(options: argparse.Namespace) -> int:
     cipher = cipher_microseconds()
     for number in range(options.rounds):
         for way, build in in_turn(sides, number):
-            # A cluster of its own for each turn, so that no deletion runs beside the next one.
+            # Start a new cluster for each run, so that deleting the previous run's file does not disturb this one.
             with scratch() as own, ExitStack() as stack:
                 if options.disk_rate:
                     own = stack.enter_context(limited_disk(own, 4 * options.mib + 4096, options.disk_rate))

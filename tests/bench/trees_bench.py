@@ -1,6 +1,6 @@
-"""How the commands on whole trees grow: each on a tree, and on one with ten times the files. One chunkserver.
+"""Measures how commands on whole trees scale: each runs on a tree, and on one with ten times the files.
 
-Every job starts from the same state in a new cluster. Times are those of whole commands.
+Each size runs in a new cluster with one chunkserver. Times are those of whole commands.
 """
 import argparse
 import datetime
@@ -56,7 +56,9 @@ def measure_tree(cluster: BenchCluster, files: int, per_directory: int) -> dict[
 
 
 def measure_diff(cluster: BenchCluster, snapshots: int) -> tuple[float, float]:
-    """Of one changed file: alone, and after so many snapshots of other directories, each with a change."""
+    """Returns the seconds of a snapshot diff with one changed file, before and after other directories get `snapshots`
+    snapshots, each with a change.
+    """
     for name in ("own", "other-0", "other-1"):
         (cluster.mnt / name).mkdir()
     timed(cluster, "snapshot", "create", "shoal:/own", "first")

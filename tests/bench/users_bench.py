@@ -1,9 +1,9 @@
-"""Whether one user of a mount stalls another.
+"""Measures whether one user of a mount stalls another.
 
 A busy user reads or writes 32 large files at once, or floods the mount with small files. Meanwhile a second user lists
-directories that the mount has not seen, reads 4 KiB at random, and writes and syncs new small files. That user works
-first in the busy mount, and then in a mount of their own. Each figure is the mean time of one such operation. There
-is one chunkserver, on the simulated disk of `tools/bench disks`. Needs root.
+directories that the mount has not cached, reads 4 KiB at random, and writes and syncs new small files. That user works
+first in the busy mount, and then in a separate mount. Each figure is the mean time of one such operation. There is one
+chunkserver, on the simulated disk of `tools/bench disks`. Needs root.
 """
 import argparse
 import itertools
@@ -52,7 +52,8 @@ def declare(parser: argparse.ArgumentParser) -> None:
 
 
 class LightUser:
-    """Each operation uses a name or a place that none before it has used."""
+    """The user whose latency is measured. To avoid cache hits, each operation uses the next directory, offset or name.
+    """
 
     def __init__(self, mount: Path) -> None:
         self.directories, self.files = iter(range(DIRECTORIES)), itertools.count()
@@ -98,7 +99,10 @@ def keep_busy(load: str, folder: Path, stop: Event) -> None:
 
 @contextmanager
 def beside(work: Callable[[Any], None]) -> Iterator[None]:
-    """Runs `work` in a process of its own, as this one changes its user. It gets an event that tells it to stop."""
+    """Runs work(stop) in a child process during the `with` block, and then sets the event `stop`.
+
+    A thread would not do, since this process changes its user id meanwhile.
+    """
     context = multiprocessing.get_context("fork")
     stop = context.Event()
     process = context.Process(target=work, args=(stop,))
@@ -113,7 +117,7 @@ def beside(work: Callable[[Any], None]) -> Iterator[None]:
 
 
 def measure(cluster: BenchCluster, disk: Path, options: argparse.Namespace) -> dict[str, list[float]]:
-    """Milliseconds in the busy mount and in the other one, by load and operation."""
+    """Returns the light user's milliseconds per operation, [in the busy mount, in its own], by load and operation."""
     with cluster.another_mount(cluster.folder / "setup") as mount:
         light = LightUser(mount)
         call(cluster.build.shoal, "sync", mount)
@@ -128,7 +132,8 @@ def measure(cluster: BenchCluster, disk: Path, options: argparse.Namespace) -> d
     result = {}
     with cluster.another_mount(cluster.folder / "own") as own:
         for load in chosen(options.only, list(LOADS)):
-            # Not the writers' replicas: dropping pages starts their write-back.
+            # Keep the replicas being read out of the page cache. Leave those being written alone, since dropping their
+            # pages would start write-back.
             replicas = replicas_on(disk) if load == "readers" else of_light
             with beside(partial(keep_cold, replicas)), beside(partial(keep_busy, load, folder)):
                 time.sleep(RAMP_SECONDS)

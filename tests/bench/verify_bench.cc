@@ -1,4 +1,5 @@
-// What it costs to compare the metadata with its checksums on reads: verify_bench [--files N] [--rounds N] [--dir DIR].
+// Measures what it costs to verify LevelDB's checksums when the metadata is read.
+// Usage: verify_bench [--files N] [--rounds N] [--dir DIR]
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <leveldb/db.h>
@@ -49,7 +50,7 @@ void Get(leveldb::DB* db, const leveldb::ReadOptions& options, const Key& key, M
   CHECK(db->Get(options, SliceOf(key), &value).ok() && into->ParseFromString(value));
 }
 
-// As `ls -lR`: the names of each directory, and the inode of each name.
+// Reads what `ls -lR` would need: the entries of each directory, and the inode of each entry.
 void List(leveldb::DB* db, const leveldb::ReadOptions& options, const MadeUpFiles& files) {
   pb::DentryBucket bucket;
   pb::InodeRecord inode;
@@ -63,7 +64,7 @@ void List(leveldb::DB* db, const leveldb::ReadOptions& options, const MadeUpFile
   }
 }
 
-// Any names, and their inodes.
+// Reads kLookups random directory entries, and the inode of each.
 void LookUp(leveldb::DB* db, const leveldb::ReadOptions& options, const MadeUpFiles& files, uint64_t seed) {
   std::mt19937_64 random(seed);
   pb::DentryBucket bucket;
@@ -74,7 +75,7 @@ void LookUp(leveldb::DB* db, const leveldb::ReadOptions& options, const MadeUpFi
   }
 }
 
-// Out of the page cache.
+// Drops the files in the directory `db` from the page cache.
 void Forget(const std::string& db) {
   for (const auto& entry : std::filesystem::directory_iterator(db)) {
     const int fd = open(entry.path().c_str(), O_RDONLY | O_CLOEXEC);
@@ -88,7 +89,8 @@ double Median(std::vector<double> values) {
   return values[values.size() / 2];
 }
 
-// One row: the same with and without, by turns, each time with nothing in LevelDB's cache.
+// Prints one table row: times `run` with and without checksum verification, alternating. The database is reopened each
+// time to empty LevelDB's cache. If `disk` is set, its files are also dropped from the page cache.
 void Measure(const Settings& settings, const MetaServerOptions& options, const char* what, uint64_t names, bool disk,
              const std::function<void(leveldb::DB*, const leveldb::ReadOptions&, uint64_t round)>& run) {
   std::vector<double> took[2], ratios;

@@ -1,5 +1,5 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""Commits a second to one SQLite database in WAL mode, from one mount and from three: wal_bench.py PROGRAMS
+"""Measures commits per second to one SQLite database in WAL mode, from one mount and from three: wal_bench.py PROGRAMS
 
 Each mount has one writer. The cluster has three chunkservers on this machine's disk.
 """

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// Each round gives a volume of 100,000 files to another group, and then mounts it anew for the same.
+// Each round publishes a volume of 100,000 files twice: with a new fsGroup, which changes the group of every file, and
+// then with the same fsGroup, which must take at most a second.
 func BenchmarkPublishWithFSGroup(b *testing.B) {
 	m := newMachine(b)
 	id := m.create(m.claim("one", "")).String()
@@ -37,8 +38,8 @@ func BenchmarkPublishWithFSGroup(b *testing.B) {
 	}
 }
 
-// The memory of plugin, supervisor, keeper and worker, with 100 volumes that are each read and written. Each round
-// publishes them all, as the kubelet keeps doing.
+// Measures the memory of the node plugin, the supervisor and the mount's processes, with 100 volumes that are each read
+// and written. It must not exceed 100 MiB. Each round publishes all volumes again, as the kubelet does.
 func BenchmarkHundredVolumes(b *testing.B) {
 	m := newMachine(b)
 	var pods []func()

@@ -1,4 +1,5 @@
-// These tests play the kubelet and the sidecars. ./run starts them, in namespaces of their own.
+// These tests call the CSI driver as the kubelet and the CSI sidecars would. Start them with ./run, which gives them
+// their own mount and PID namespaces.
 package tests
 
 import (
@@ -86,7 +87,7 @@ func eventually(t testing.TB, what string, holds func() bool) {
 	}
 }
 
-// administer runs a command with the cluster key.
+// administer runs `shoal` with the administrator's key, and returns its standard output. It fails the test on an error.
 func administer(t testing.TB, arguments ...string) string {
 	t.Helper()
 	command := exec.Command("shoal", arguments...)
@@ -100,7 +101,8 @@ func administer(t testing.TB, arguments ...string) string {
 	return string(output)
 }
 
-// evictMounts ends the sessions of killed mounts. One with an open file would delay the next test's volumes by 30 s.
+// evictMounts ends the sessions of all mounts. If a killed mount had a file open, the next test's first volume would
+// otherwise wait 30 s for that session to expire.
 func evictMounts(t testing.TB) {
 	eventually(t, "no mount has a session", func() bool {
 		var listed struct {
@@ -112,7 +114,8 @@ func evictMounts(t testing.TB) {
 		must(t, json.Unmarshal([]byte(administer(t, "clients", "--json")), &listed))
 		for _, client := range listed.Clients {
 			if strings.HasPrefix(client.Name, "mount:") {
-				exec.Command("shoal", "evict", client.Session, "--config", config).Run() // it may just have ended
+				// May fail if the session has just ended.
+				exec.Command("shoal", "evict", client.Session, "--config", config).Run()
 				return false
 			}
 		}
@@ -128,7 +131,7 @@ func freeze(t testing.TB, server string) (thaw func()) {
 	return func() { syscall.Kill(pid, syscall.SIGCONT) }
 }
 
-// tenant has a directory and a key of its own, and calls the controller in this process.
+// tenant is a Shoal user with its own directory and a key limited to it. It calls a CSI controller in this process.
 type tenant struct {
 	testing.TB
 	name    string
@@ -163,7 +166,7 @@ func capability(options ...string) *csi.VolumeCapability {
 		AccessMode: &csi.VolumeCapability_AccessMode{Mode: csi.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER}}
 }
 
-// claim asks for 4 MiB. The source is the id of a volume or snapshot, or empty.
+// claim returns a request for a 4 MiB volume. source is the id of the volume or snapshot to copy, or empty.
 func (n *tenant) claim(name, source string) *csi.CreateVolumeRequest {
 	request := &csi.CreateVolumeRequest{Name: name, Secrets: n.secrets, Parameters: map[string]string{},
 		CapacityRange: &csi.CapacityRange{RequiredBytes: 4 * mib}, VolumeCapabilities: []*csi.VolumeCapability{capability()}}
@@ -191,7 +194,7 @@ func (n *tenant) create(request *csi.CreateVolumeRequest) volume.ID {
 	return id
 }
 
-// filled makes a volume in which "file" has the volume's name.
+// filled creates a volume with one file, named "file", whose content is the volume's name.
 func (n *tenant) filled(name string) volume.ID {
 	n.Helper()
 	id := n.create(n.claim(name, ""))

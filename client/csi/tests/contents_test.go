@@ -99,7 +99,8 @@ func TestACopyOntoAVolumeLeavesItsRecord(t *testing.T) {
 		must(t, err)
 		must(t, m.files.Setxattr(two.Home(), name, value, 0))
 	}
-	must(t, m.files.Removexattr(one.Home(), "user.shoal-csi")) // as if it came from an archive
+	// Leave only the backup copy of the driver's attribute, as a restore from a tar archive would.
+	must(t, m.files.Removexattr(one.Home(), "user.shoal-csi"))
 	must(t, m.delete(one.String()))
 	must(t, m.delete(two.String()))
 	equal(t, m.list("volumes"), ".shoal-csi")

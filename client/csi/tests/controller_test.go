@@ -18,7 +18,8 @@ import (
 	"shoal-csi/internal/volume"
 )
 
-// crashes runs a call, and ends it after so many steps. False: it had fewer.
+// crashes runs call, and aborts it with a panic once the controller has made `steps` changes to the cluster. It returns
+// false if the call finished with fewer changes.
 func (n *tenant) crashes(steps int, call func()) (crashed bool) {
 	n.server.AfterStep = func() {
 		if steps--; steps == 0 {
@@ -75,7 +76,7 @@ func TestConcurrentCallsAgree(t *testing.T) {
 		failures := make([]error, 4)
 		for i := range failures {
 			group.Go(func() {
-				for start := time.Now(); time.Since(start) < timeout; { // as the sidecars do
+				for start := time.Now(); time.Since(start) < timeout; { // retry on Aborted, as CSI sidecars do
 					if failures[i] = call(int64(i)); status.Code(failures[i]) != codes.Aborted {
 						break
 					}

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// tools/image and the Containerfile ship what go-licences collects.
+// The container images ship the licences that the script go-licences collects, so it must find one for every
+// third-party module that is linked into the driver.
 func TestEveryLinkedModuleHasItsLicence(t *testing.T) {
 	program, err := exec.LookPath("shoal-csi")
 	must(t, err)

@@ -19,7 +19,7 @@ import (
 	"shoal-csi/internal/service"
 )
 
-// logFile is shown if the test fails.
+// logFile creates a log file. If the test fails, the file's last 3,000 bytes are printed.
 func logFile(t testing.TB, name string) *os.File {
 	file, err := os.Create(filepath.Join(testDir, unique(name)+".log"))
 	must(t, err)
@@ -32,11 +32,12 @@ func logFile(t testing.TB, name string) *os.File {
 	return file
 }
 
-// container is a program in a mount namespace of its own, with bidirectional propagation.
+// container is a program in its own mount namespace. Mounts propagate in both directions, as with Kubernetes'
+// mountPropagation: Bidirectional.
 type container struct {
 	testing.TB
 	command *exec.Cmd
-	mark    *os.File // of the namespace, which keeps its number from being reused
+	mark    *os.File // the mount namespace, kept open so that its inode number is not reused
 	log     string
 	ended   chan struct{}
 }
@@ -69,7 +70,7 @@ func (c *container) processes() (pids []int) {
 	return pids
 }
 
-// signalChildren reaches all processes but the first.
+// signalChildren sends the signal to every process in the container except the one that it was started with.
 func (c *container) signalChildren(signal syscall.Signal) {
 	for _, pid := range c.processes() {
 		if pid != c.command.Process.Pid {
@@ -78,9 +79,10 @@ func (c *container) signalChildren(signal syscall.Signal) {
 	}
 }
 
-// kill ends all its processes, as running out of memory does.
+// kill ends all the container's processes, as the OOM killer would, and waits until they are gone.
 func (c *container) kill() {
-	// A process leaves the namespace before its last thread has closed its files.
+	// A dying process leaves the mount namespace before its last thread has closed its files. So note the process ids
+	// now, and also wait below until those have disappeared.
 	dying, lingers := c.processes(), func(pid int) bool { return unix.Kill(pid, 0) == nil }
 	c.command.Process.Kill()
 	c.signalChildren(unix.SIGSTOP)
@@ -116,7 +118,7 @@ func dial(t testing.TB, socket string) *grpc.ClientConn {
 	return connection
 }
 
-// machine is a node of Kubernetes.
+// machine imitates a Kubernetes node that runs the driver's node plugin and its mount supervisor.
 type machine struct {
 	*tenant
 	kubelet            string
@@ -133,7 +135,8 @@ func newMachine(t testing.TB) *machine {
 	must(t, unix.Mount("none", top, "tmpfs", 0, ""))
 	must(t, unix.Mount("", top, "", unix.MS_SHARED, ""))
 	t.Cleanup(func() { unix.Unmount(top, unix.MNT_DETACH) })
-	// The mount table resolves links, and escapes blanks.
+	// Reach the kubelet's directory through a symlink to a name with a space. The driver must cope with the kernel's
+	// mount table, which shows links resolved and spaces escaped.
 	must(t, os.MkdirAll(top+"/other disk/plugins_registry", 0o755))
 	must(t, os.Symlink("other disk", m.kubelet))
 	m.startSupervisor()
@@ -170,13 +173,14 @@ func (m *machine) mounts() []mounts.Mount {
 	return all
 }
 
-// awaitMounts allows for a removal that the plugin's periodic sweep has begun.
+// awaitMounts waits until the driver has `count` mounts. It polls because the plugin's periodic cleanup may still be
+// removing an unused mount.
 func (m *machine) awaitMounts(count int) {
 	m.Helper()
 	eventually(m, fmt.Sprint("there are ", count, " mounts"), func() bool { return len(m.mounts()) == count })
 }
 
-// use is the kubelet's request for a new pod.
+// use creates the directory of a new pod, and returns the kubelet's request to publish the volume there.
 func (m *machine) use(handle string, options ...string) *csi.NodePublishVolumeRequest {
 	pod := filepath.Join(m.kubelet, "pods", unique("pod"))
 	must(m, os.MkdirAll(pod, 0o750))

@@ -136,7 +136,7 @@ func TestFailedPublishingLeavesNothing(t *testing.T) {
 	request.Secrets = map[string]string{"key": "no key", "meta": m.secrets["meta"]}
 	fails(request, codes.Unavailable, "'key'")
 
-	// A supervisor whose mounts do not propagate.
+	// If the supervisor's mounts do not propagate to the host, the error must name the missing setting, Bidirectional.
 	m.supervisor.kill()
 	startContainer(t, exec.Command("sh", "-c",
 		`mount --make-rprivate / && exec shoal-csi supervisor --state-dir "$0" --ready-file "$0/ready"`, string(m.state)))

@@ -14,8 +14,9 @@ import (
 
 func record(number int) []byte { return fmt.Appendf(nil, "%15d\n", number) }
 
-// runPod is a container with a subPath, a mount nested in that, and an open file. It writes until something fails, and
-// prints a dot whenever it has checked everything.
+// runPod acts as a pod's container: it bind-mounts a subPath of a volume, mounts a tmpfs inside that, and keeps a file
+// open. Until something fails, it writes a record, reads it back, checks that the tmpfs is still there, and prints a
+// dot.
 func runPod(subPath, inside string) error {
 	if err := errors.Join(
 		unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""),
@@ -56,7 +57,8 @@ func (m *machine) startPod(target string) pod {
 	return p
 }
 
-// goesOn gives the number of records that were acknowledged.
+// goesOn waits until the pod has written several more records, and returns how many it has written and verified in all.
+// It fails the test if the pod has exited.
 func (p pod) goesOn() int {
 	p.Helper()
 	written := func() int { return strings.Count(contents(p, p.log), ".") }

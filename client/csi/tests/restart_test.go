@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// survives checks that a running pod notices nothing of an event, and that new pods get the same mount afterwards.
+// survives checks that `event`, such as a restart of the driver, causes no error and no lost write in a running pod,
+// and that new pods share that pod's mount afterwards.
 func survives(t *testing.T, event func(*machine, pod)) {
 	m := newMachine(t)
 	id := m.filled("one")
@@ -198,7 +199,7 @@ func TestPodsDoNotHangForEverWithoutASupervisor(t *testing.T) {
 	m.publish(request)
 	m.publish(deleted)
 	m.supervisor.kill()
-	m.publish(deleted) // neither of these waits for the mount
+	m.publish(deleted) // The mount's process is dead, but neither republishing nor unpublishing may block on it.
 	m.unpublish(deleted)
 	equal(t, isDead(request.TargetPath), true)
 	m.startSupervisor()

@@ -11,7 +11,8 @@ import (
 	"shoal-csi/internal/mounts"
 )
 
-// The conformance suite of Kubernetes, csi-sanity. It skips the cases of capabilities that the driver lacks.
+// Runs csi-sanity, Kubernetes' conformance suite for CSI drivers. The suite skips the cases for capabilities that the
+// driver lacks.
 func TestSanity(t *testing.T) {
 	m := newMachine(t)
 	config := sanity.NewTestConfig()

@@ -1,4 +1,4 @@
-// PlayedClient: a real client's session, without caches or data behind it.
+// PlayedClient: a simulated client for benchmarks. It has a real session with the metaserver, but no caches or data.
 #pragma once
 
 #include <atomic>
@@ -11,23 +11,27 @@
 
 namespace shoal::played {
 
-// Of all clients together. Any thread.
+// Event counters that all simulated clients share. Thread-safe.
 struct ClientCounts {
   std::atomic<uint64_t> opened{0}, resumed{0}, lost_sessions{0}, lost_leases{0}, recalls{0}, errors{0};
   std::atomic<uint64_t> written{0}, longest_write_ms{0};
 };
 
-// It keeps and hands back leases as a mount does. Lives on `loop`, until the process ends.
+// A simulated client. Like a mount, it keeps the cache leases that the metaserver grants, and returns them when they
+// are recalled. It runs on `loop`, and must live until the process ends.
 class PlayedClient final : client::SessionListener {
  public:
-  // Gives the extent's replicas their first write, or returns a server that can't take it.
+  // Simulates the first write to all replicas of the extent's chunk. Returns a server that is unavailable, or nullopt
+  // on success.
   using Chain = std::function<std::optional<ServerId>(const pb::Extent&)>;
 
   PlayedClient(EventLoop& loop, client::ClientOptions options, ClientCounts& counts);
 
-  // Now and then it looks up a made-up file, or asks for the free space. It always has a lease on the root.
+  // Opens the session. Then, about once a minute, asks for the free space and looks up a random file of `layout`.
+  // Before each pause it gets a lease on the root directory, if it has none. Never returns.
   Task<void> Browse(MadeUpLayout layout);
-  // Makes a synced file of one block after each pause, unless the pause is zero.
+  // Opens the session, and then keeps creating and syncing files of one block. `*pause` is the mean time between files
+  // (100 ms if it is less). While it is zero, no files are created.
   Task<void> Write(Chain chain, const Duration* pause);
 
  private:

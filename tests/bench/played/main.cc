@@ -1,4 +1,5 @@
-// play_cluster: plays the chunkservers and clients of a large cluster against real metaservers. For played_bench.py.
+// play_cluster: simulates the chunkservers and clients of a large cluster against real metaservers. It is started by
+// `tools/bench scale` (played_bench.py).
 #include <netinet/in.h>
 #include <sched.h>
 #include <sys/resource.h>
@@ -15,8 +16,8 @@
 #include "tests/bench/played/client.h"
 #include "tests/bench/played/server.h"
 
-// Connections come from many addresses, as those of separate machines would. With one address, the kernel spends more
-// time in searching for free ports than the metaserver in serving.
+// Overrides libc's connect() to spread connections over 250 loopback source addresses. With a single address, the
+// kernel would spend more time searching for free ports than the metaserver spends serving.
 extern "C" int connect(int fd, const sockaddr* to, socklen_t size) {
   static std::atomic<uint32_t> made{0};
   const sockaddr_in from{.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK + 1 + made++ % 250)}};
@@ -30,8 +31,9 @@ namespace shoal::played {
 namespace {
 
 constexpr uint32_t kClientsPerThread = 2500;
-constexpr int kNicenessOfClients = 5;      // so their threads together get about the share of the metaserver's one
-constexpr Duration kBetweenClients = 4ms;  // of one thread, at the start
+// Lowers the client threads' priority, so that together they get about as much CPU as the metaserver's main thread.
+constexpr int kNicenessOfClients = 5;
+constexpr Duration kBetweenClients = 4ms;  // the pause between starting two clients on one thread
 constexpr const char* kCommands = R"(Each line of the input is a command, and is answered with a line of counts in JSON:
   counts
   open                  opens the clients' sessions
@@ -40,7 +42,8 @@ constexpr const char* kCommands = R"(Each line of the input is a command, and is
   fail SERVER DISK
 Servers and disks count from 0. The program ends with its input.)";
 
-// All who are played. Servers and writers share one loop; the other clients have threads of their own.
+// All the simulated chunkservers and clients. The servers and the writing clients share one event loop. The other
+// clients run on separate threads, up to kClientsPerThread on each.
 class Cast {
  public:
   Cast(PlayedServer::Settings settings, uint32_t clients, uint32_t writers)
@@ -129,7 +132,8 @@ class Cast {
       std::thread(&Cast::Browse, this, first, std::min(clients_, first + kClientsPerThread)).detach();
   }
 
-  // The limit on descriptors holds for each table of them, so each thread has its own, as separate machines would.
+  // Runs the clients numbered `first` to `end` - 1 on this thread. The limit on open files applies per descriptor
+  // table, so the thread takes a table of its own.
   void Browse(uint32_t first, uint32_t end) {
     CHECK(unshare(CLONE_FILES) == 0);
     closefrom(STDERR_FILENO + 1);
@@ -179,7 +183,7 @@ Status Play(int argc, char** argv) {
   if (!settings.layout.IsValid())
     return Fail(ErrorCode::kInvalidArgument, "give --files and --servers as they were given to make_up_files");
   TRY_ASSIGN(settings.key, ClusterKey::Load(key));
-  settings.key.file.clear();  // else everybody would look at the file each second, on this one machine
+  settings.key.file.clear();  // or every simulated server and client would stat the key file once a second
   TRY_ASSIGN(settings.meta, Address::ParseAll(meta, kMetaPort));
   TRY(StartLog({.level = "warning"}));
   rlimit descriptors{};
@@ -192,7 +196,7 @@ Status Play(int argc, char** argv) {
     if (!cast.Obey(line)) LogError("no such command, server or disk: {}", line);
     std::cout << cast.Counts() << std::endl;
   }
-  std::_Exit(0);  // nobody who is played says goodbye
+  std::_Exit(0);  // skip destructors: simulated servers and clients have no orderly shutdown
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// PlayedReplicas: what a played chunkserver has on its disks.
+// PlayedReplicas: the replicas that a simulated chunkserver pretends to have on its disks.
 #pragma once
 
 #include <map>
@@ -10,23 +10,25 @@
 
 namespace shoal::played {
 
-// Only versions are kept: a byte for each made-up replica, and a map of the later ones. Owner: PlayedServer.
+// The replicas of one simulated chunkserver. It stores their versions but no data: one byte for each initial replica
+// (from MadeUpLayout), and a map entry for each replica created later. Owner: PlayedServer.
 class PlayedReplicas {
  public:
   PlayedReplicas(const MadeUpLayout& layout, uint32_t server, uint32_t disks);
 
-  // 0: there is no such replica.
+  // Returns the replica's version, or 0 if this server has no such replica.
   uint32_t VersionOf(ChunkId chunk, InstanceId instance) const;
-  // Makes the replica if need be; version 0 deletes it.
+  // Sets the replica's version, creating the replica if necessary. Version 0 deletes it.
   void SetVersion(ChunkId chunk, InstanceId instance, uint32_t version);
-  // As ReplicaStore::ListFrom.
+  // Lists the replicas of chunk `from` and later chunks, ordered by chunk and instance, like ReplicaStore::ListFrom. It
+  // stops after `max` replicas, but completes the last chunk.
   std::vector<pb::ReplicaReport> ListFrom(ChunkId from, size_t max) const;
 
   void FailDisk(uint32_t disk) { failed_disk_ = disk; }
   bool IsFailed(uint32_t disk) const { return failed_disk_ == disk; }
   bool IsOnFailedDisk(ChunkId chunk, InstanceId instance) const;
   uint64_t CountOn(uint32_t disk) const { return counts_[disk]; }
-  // Those on working disks.
+  // Returns the number of replicas on disks that have not failed.
   uint64_t CountGood() const;
 
  private:
@@ -41,9 +43,11 @@ class PlayedReplicas {
 
   const MadeUpLayout layout_;
   const uint32_t server_;
-  std::vector<uint8_t> made_up_;  // by stripe, then copy; the index also tells the disk
+  // The version of each initial replica, or 0 if deleted. The index is stripe * kCopies + copy (see MadeUpLayout), and
+  // the index modulo the number of disks is the replica's disk.
+  std::vector<uint8_t> made_up_;
   std::map<Name, Later> later_;
-  std::vector<uint64_t> counts_;  // by disk
+  std::vector<uint64_t> counts_;  // the number of replicas on each disk
   std::optional<uint32_t> failed_disk_;
   uint32_t last_disk_ = 0;
 };

@@ -1,4 +1,4 @@
-// The part of PlayedServer that calls the metaserver.
+// The part of the simulated chunkserver that calls the metaserver: registration and heartbeats.
 #include "tests/bench/played/server.h"
 
 #include "common/base/log.h"
@@ -10,7 +10,7 @@
 namespace shoal::played {
 namespace {
 
-// As a real chunkserver has them.
+// The same timeouts and limits as in a real chunkserver (chunkserver/server/control.cc).
 constexpr Duration kConnectTimeout = 3s, kHeartbeatTimeout = 3s, kRegisterTimeout = 10s, kRetry = 200ms;
 constexpr int kSilentHeartbeats = 8;
 

@@ -1,4 +1,5 @@
-// PlayedServer: a chunkserver as the metaserver sees it. It has no data, and carries out each order at once.
+// PlayedServer: a simulated chunkserver for benchmarks. It speaks the real protocol with the metaserver, but stores no
+// data, so it carries out the metaserver's orders without any I/O.
 #pragma once
 
 #include <functional>
@@ -9,25 +10,25 @@
 
 namespace shoal::played {
 
-// Lives on `loop`, until the process ends.
+// One simulated chunkserver. It runs on `loop`, and must live until the process ends.
 class PlayedServer {
  public:
-  // Plain values.
+  // The settings that all simulated chunkservers share.
   struct Settings {
     MadeUpLayout layout;
     uint32_t disks = 0;
     ClusterKey key;
     std::vector<Address> meta;
   };
-  // Gives another played server by its address, or null.
+  // Returns the simulated chunkserver with that address, or null.
   using FindPeer = std::function<const PlayedServer*(const std::string& address)>;
 
-  // On another thread than the loop's, like Kill.
+  // Starts listening on a free loopback port. Must not be called on the thread of `loop`.
   PlayedServer(EventLoop& loop, const Settings& settings, uint32_t number, FindPeer find_peer);
-  // As kill -9 does.
+  // Closes the server's connections and stops listening, as kill -9 would. Must not be called on the loop's thread.
   void Kill();
 
-  // Registers, and sends heartbeats.
+  // Registers with the metaserver and sends heartbeats, reconnecting after errors, until Kill is called.
   Task<void> Run();
   void FailDisk(uint32_t disk) { replicas_.FailDisk(disk); }
   void Write(ChunkId chunk, InstanceId instance, uint32_t version);
@@ -35,7 +36,8 @@ class PlayedServer {
   const std::string& address() const { return address_; }
   bool killed() const { return killed_; }
   bool serves() const { return !killed_ && Now() < lease_end_; }
-  // It has been asked to compare its replicas, up to the last, since it registered.
+  // Returns true if, since this server last registered, the metaserver has compared its records with the server's
+  // replicas up to the last chunk.
   bool compared() const { return compared_; }
   const PlayedReplicas& replicas() const { return replicas_; }
 
@@ -72,7 +74,8 @@ class PlayedServer {
   SteadyTime lease_end_{};
   std::vector<pb::ProbeTarget> probe_targets_;
   uint64_t mark_ = 1;
-  bool written_ = false;  // since the marks were last told
+  // Whether a write or a registration has happened since TellMarks last reported the disks' write counters.
+  bool written_ = false;
   bool compared_ = false, killed_ = false;
 };
 

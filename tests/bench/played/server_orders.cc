@@ -1,4 +1,4 @@
-// The part of PlayedServer that answers the metaserver.
+// The part of the simulated chunkserver that answers the metaserver's requests.
 #include "common/cluster/compare_replicas.h"
 #include "common/rpc/ping.h"
 #include "tests/bench/played/server.h"
@@ -6,9 +6,9 @@
 namespace shoal::played {
 namespace {
 
-constexpr Duration kBatchTime = 10ms;  // a sync of a spinning disk
+constexpr Duration kBatchTime = 10ms;  // the delay of each batch of orders: about one sync of a spinning disk
 
-// All replicas of a chunk are equal.
+// Returns a fake digest of a replica's checksums. It depends only on the chunk, so all its replicas compare equal.
 uint64_t TableDigestOf(uint64_t chunk) { return chunk; }
 
 template <typename Order, typename Response>
