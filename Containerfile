@@ -1,4 +1,5 @@
-# podman build -t shoal .      tools/image makes the same without an engine.
+# Builds Shoal's container image: podman build -t shoal .
+# tools/image makes an image with the same contents without a container engine.
 FROM debian:12 AS build
 COPY . /shoal
 RUN /shoal/tools/need python && /shoal/tools/package --debian /packages

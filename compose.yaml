@@ -1,4 +1,4 @@
-# A cluster to try, with each server in its own container: see "Containers" in docs/start/install.md.
+# A cluster for trying Shoal, with each server in its own container: see "Containers" in docs/start/install.md.
 name: shoal
 
 x-shoal: &shoal

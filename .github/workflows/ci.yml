@@ -16,7 +16,8 @@ jobs:
     timeout-minutes: 90
     container: &debian
       image: debian:12
-      options: --privileged --init --volume /dev:/dev --volume /tmp  # mounts, loop devices and namespaces
+      # The tests need privileges and /dev to create mounts, loop devices and namespaces.
+      options: --privileged --init --volume /dev:/dev --volume /tmp
     steps:
       - run: &prepare |
           apt-get update
@@ -27,7 +28,7 @@ jobs:
           fetch-depth: 0
       - run: .ci/run
 
-  # Too long for each commit.
+  # These suites take too long for every commit, so they run only at night or when started by hand.
   nightly:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     strategy:
@@ -42,7 +43,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
-      # The sanitizers of g++ 12 crash when addresses have more random bits.
+      # Limit address randomization to 28 bits: with more, the sanitizers of g++ 12 crash.
       - run: echo 28 >/proc/sys/vm/mmap_rnd_bits
       - uses: mamba-org/setup-micromamba@v2
       - run: tools/test ${{ matrix.suite }}
@@ -63,7 +64,7 @@ jobs:
           name: shoal
           path: build/release
 
-  # Turns a version tag into a download.
+  # When a version tag is pushed, publishes the packages as a GitHub release.
   release:
     if: github.event_name == 'push' && github.ref_type == 'tag'
     needs: [test, package]
@@ -87,7 +88,7 @@ jobs:
           [ "$TAG" = "v$version" ] || { echo "The tag is $TAG, but CMakeLists.txt says $version." >&2; exit 1; }
           tools/release-notes "$version" "$GITHUB_SERVER_URL/$GH_REPO/blob/$TAG" >build/notes.md
           (cd build/release && sha256sum -- *) >build/SHA256SUMS
-      # A draft until it has all its files. The job can be repeated after a failed upload.
+      # The release stays a draft until all its files are uploaded. After a failed upload, the job can be run again.
       - name: Attach them and the packages to the release
         run: |
           gh release view "$TAG" >/dev/null 2>&1 || gh release create "$TAG" --verify-tag --draft --title "Shoal ${TAG#v}" --notes ''

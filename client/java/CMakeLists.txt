@@ -1,4 +1,4 @@
-# The native half of the jar, if there is a JDK. client/java/native packs it.
+# Builds the JNI library of Shoal's jar, if a JDK is installed. The script client/java/native collects it for the jar.
 find_program(SHOAL_JAVAC javac HINTS $ENV{JAVA_HOME}/bin)
 if(SHOAL_JAVAC)
   file(REAL_PATH ${SHOAL_JAVAC} jdk)
@@ -12,5 +12,5 @@ add_library(shoal_jni SHARED shoal_jni.cc)
 target_include_directories(shoal_jni PRIVATE ${jdk}/include ${jdk}/include/linux)
 target_link_libraries(shoal_jni PRIVATE shoal::shoal)
 target_link_options(shoal_jni PRIVATE -Wl,-z,defs)
-# In the jar libshoal lies beside it.
+# The jar has libshoal in the same directory as the JNI library, so look for it there.
 set_target_properties(shoal_jni PROPERTIES BUILD_WITH_INSTALL_RPATH ON INSTALL_RPATH "$ORIGIN")

@@ -1,4 +1,5 @@
-# Writes the source that defines Version(), unless it would stay the same: cmake -DOUT=FILE -P version.cmake
+# Generates the C++ source that defines shoal::Version(): cmake -DOUT=FILE -P version.cmake
+# If the version has not changed, FILE is left untouched, so that nothing is rebuilt.
 cmake_minimum_required(VERSION 3.25)
 execute_process(COMMAND bash ${CMAKE_CURRENT_LIST_DIR}/../../tools/version
   OUTPUT_VARIABLE version OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)

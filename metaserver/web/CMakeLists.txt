@@ -1,9 +1,10 @@
-# The web page of a cluster, which the metaserver shows and `shoal web`.
+# The cluster's web page, which both the metaserver and `shoal web` serve.
 add_library(shoal_web STATIC files.cc pages.cc)
 target_link_libraries(shoal_web PUBLIC shoal_daemon shoal_common PRIVATE shoal_report)
 set(web ${CMAKE_CURRENT_SOURCE_DIR})
 set(pages ${web}/index.html ${web}/style.css ${web}/app.js)
-# ccache does not look into what the assembler includes: so the command line says what it is.
+# files.cc embeds the pages with the assembler's .incbin, and ccache does not notice when such files change. So put
+# their checksums on the compiler's command line, and run CMake again when a page changes.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${pages})
 set(content "")
 foreach(page ${pages})

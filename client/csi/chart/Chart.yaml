@@ -2,4 +2,4 @@ apiVersion: v2
 name: shoal
 description: The CSI driver of the Shoal file system and, optionally, its servers
 version: 0.5.0
-kubeVersion: ">=1.29.0-0"  # for sidecar containers
+kubeVersion: ">=1.29.0-0"  # the metaservers' pods run etcd as a native sidecar container

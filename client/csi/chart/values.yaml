@@ -6,24 +6,27 @@ imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
 driver:
-  # Each installation in a Kubernetes cluster needs a name of its own. Volumes record it, so it can't change.
+  # The CSI driver's name, which must differ for each installation of this chart in a Kubernetes cluster. Volumes record
+  # it, so it can't be changed later.
   name: csi.shoal
-  # For servers that run elsewhere: a Secret in this namespace, whose entry `key` is a key file.
+  # To use Shoal servers that this chart does not install: the name of a Secret in this namespace, whose entry `key`
+  # holds a Shoal key file.
   secret: ""
-  # More such Secrets, for StorageClasses of your own.
+  # The names of further Secrets with Shoal keys that the driver may read, for StorageClasses that you define yourself.
   otherSecrets: []
   kubeletDir: /var/lib/kubelet
-  # true, false, or auto: if Kubernetes has the VolumeSnapshot API.
+  # Whether to offer volume snapshots: true, false, or auto, which offers them if Kubernetes has the VolumeSnapshot API.
   snapshots: auto
   controller:
     replicas: 1
-    resources: {requests: {cpu: 10m, memory: 32Mi}}  # of each container
+    resources: {requests: {cpu: 10m, memory: 32Mi}}  # for each container of the controller's pod
     nodeSelector: {kubernetes.io/os: linux}
     tolerations: []
   node:
     resources: {requests: {cpu: 10m, memory: 32Mi}}
-    mountResources: {requests: {cpu: 100m, memory: 256Mi}}  # of all mounts of a node together
-    # A directory on each node's local disk, for volumes with the mount option cache_size. Empty: no caches.
+    mountResources: {requests: {cpu: 100m, memory: 256Mi}}  # for the container that runs all Shoal mounts of a node
+    # A directory on each node's local disk, in which volumes with the mount option cache_size cache their data. If this
+    # is empty, they have no disk cache.
     cacheDir: ""
     priorityClassName: system-node-critical
     nodeSelector: {kubernetes.io/os: linux}
@@ -41,20 +44,21 @@ storageClass:
   parameters: {}
   mountOptions: []
 
-# Three metaservers and some chunkservers, inside Kubernetes.
+# Runs Shoal's servers inside Kubernetes, if enabled: three metaservers, and chunkserver.replicas chunkservers.
 cluster:
   enabled: false
-  # false lets servers of one kind share a node. That is only for trying Shoal.
+  # true puts servers of the same kind on different nodes. false lets them share a node, which is only for trying Shoal.
   spread: true
-  # These two, and each storageClass and size, are fixed at the first installation.
+  # `copies` is the number of replicas of each chunk, and `domain` is Kubernetes' DNS domain. Both, and the servers'
+  # `storageClass` and `size`, can't be changed after the first installation.
   copies: 3
   domain: cluster.local
   metaserver:
-    storageClass: ""  # best one of local disks; empty: the default class
+    storageClass: ""  # preferably a class of local disks; if empty, Kubernetes' default class
     size: 10Gi
-    # A ReadWriteMany claim, not on Shoal, for hourly backups of the metadata.
+    # The name of a ReadWriteMany claim for hourly backups of the metadata. Its volume must not be on Shoal.
     backupClaim: ""
-    settings: {}  # of docs/reference/settings.md, such as {cache: 2GiB}
+    settings: {}  # server settings from docs/reference/settings.md, such as {cache: 2GiB}
     resources: {requests: {cpu: 100m, memory: 512Mi}}
     nodeSelector: {kubernetes.io/os: linux}
     tolerations: []
@@ -71,9 +75,9 @@ cluster:
 s3:
   enabled: false
   replicas: 2
-  size: 1Ti  # of the claim RELEASE-s3, which has all buckets
-  claim: ""  # or an existing claim on Shoal, whose volume has the mount option nosymfollow
-  tlsSecret: ""  # of the type kubernetes.io/tls; empty: plain HTTP
+  size: 1Ti  # the size of the claim RELEASE-s3, which holds all buckets
+  claim: ""  # an existing claim on Shoal to use instead of RELEASE-s3; it needs the mount option nosymfollow
+  tlsSecret: ""  # a Secret of the type kubernetes.io/tls, for HTTPS; if empty, the gateways serve plain HTTP
   domains: []  # such as s3.example.com, to serve each bucket at BUCKET.s3.example.com too
   resources: {requests: {cpu: 100m, memory: 256Mi}}
   nodeSelector: {kubernetes.io/os: linux}

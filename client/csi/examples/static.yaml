@@ -9,8 +9,9 @@ spec:
   csi:
     driver: csi.shoal
     volumeHandle: datasets  # any unique name
-    volumeAttributes: {path: /datasets}  # below the key's root
-    nodePublishSecretRef: {name: shoal-driver-key, namespace: shoal}  # or the Secret of driver.secret
+    volumeAttributes: {path: /datasets}  # an existing directory, relative to the root of the driver's key
+    # The Secret with the driver's Shoal key. If you have set the chart's value driver.secret, name that Secret here.
+    nodePublishSecretRef: {name: shoal-driver-key, namespace: shoal}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim

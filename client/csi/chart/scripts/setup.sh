@@ -1,6 +1,8 @@
 #!/bin/bash
-# Makes the keys, and permits one file system to be created: setup.sh RELEASE METASERVERS. Every step can be repeated.
-# What it stores belongs to no Helm release, so it survives upgrades, rollbacks and uninstalling, as the disks do.
+# Sets up the cluster from inside a Kubernetes Job: setup.sh RELEASE METASERVERS
+# Creates the cluster's key and the CSI driver's key, lets the first metaserver create the file system once, and enables
+# standby metaservers. Every step is safe to repeat. The Secrets and the ConfigMap that it creates belong to no Helm
+# release, so they survive upgrades, rollbacks and uninstalling, as the servers' disks do.
 set -euo pipefail
 trap 'exit 1' TERM
 release=$1 metaservers=$2
@@ -9,7 +11,8 @@ cd "$(mktemp -d)"
 umask 077
 export SHOAL_KEY=$PWD/cluster.key
 
-# api METHOD PATH TOLERATED: sends the file `request`, and writes `answer`. Returns 1 at the tolerated HTTP status.
+# api METHOD PATH TOLERATED: calls the Kubernetes API, with the file `request` as the body (except for GET), and writes
+# the response to the file `answer`. Returns 1 if the HTTP status is TOLERATED. Any other failure ends the script.
 api() {
 	local status body=()
 	[ "$1" = GET ] || body=(--json @request)
@@ -24,7 +27,8 @@ api() {
 	esac
 }
 
-# prepare NAME FIELD FILE: the request for an object that has the file in that field.
+# prepare NAME FIELD FILE: writes the file `request`, the JSON of a Secret or ConfigMap named RELEASE-NAME, with the
+# contents of FILE in its FIELD.
 prepare() {
 	jq --null-input --arg release "$release" --arg name "$1" --arg field "$2" --arg file "$3" --rawfile text "$3" '{
 		metadata: {
@@ -35,7 +39,8 @@ prepare() {
 	}' >request
 }
 
-# The key is made after the ConfigMap. So a key alone means that the ConfigMap was lost, and that a file system may exist.
+# The ConfigMap RELEASE-founding says whether a file system may be created ("allowed") or not ("done"). It is created
+# before the cluster key. So if only the key exists, the ConfigMap was lost and a file system may exist: write "done".
 if api GET "secrets/$release-cluster-key" 404; then echo "done"; else echo allowed; fi >state
 prepare founding data state
 api POST configmaps 409 && echo "Creating a file system is $(<state)."
@@ -49,7 +54,8 @@ jq --join-output '.data["cluster.key"] | @base64d' answer >cluster.key
 
 echo "Waiting for a metaserver. If this lasts, see the log of $release-metaserver-0."
 until shoal ls shoal:/ >/dev/null 2>&1; do sleep 2; done
-# Before anything can be stored: from now on, an empty disk is a lost one.
+# The file system exists now. Before anything is stored in it, forbid creating another: from now on, a metaserver with
+# an empty disk has lost its data, and must join the others or be restored.
 echo "done" >state
 prepare founding data state
 api PUT "configmaps/$release-founding" none

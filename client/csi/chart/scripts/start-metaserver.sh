@@ -1,7 +1,9 @@
 #!/bin/bash
-# start-metaserver.sh METASERVERS [OPTION...]
-# With --join, a metaserver never creates a file system. Only the first pod goes without, and only while setup.sh allows.
-# Waiting here, rather than failing, avoids Kubernetes' back-off and leaves a container in which to restore a backup.
+# Starts the metaserver of a Kubernetes pod: start-metaserver.sh METASERVERS [OPTION...]
+# It passes --join, with which a metaserver never creates a file system. Only pod 0 starts without --join, and only
+# while setup.sh has left "allowed" in /founding/state.
+# If the disk is empty and there is no primary to join, this script waits instead of failing. That avoids Kubernetes'
+# restart back-off, and leaves a running container in which an operator can restore a backup.
 set -eu
 trap exit TERM
 metaservers=$1 first=${1%%,*} data=/var/lib/shoal/metaserver

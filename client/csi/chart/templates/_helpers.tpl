@@ -1,4 +1,4 @@
-{{/* These three take (list $ COMPONENT). */}}
+{{/* shoal.labels, shoal.metadata and shoal.account take (list $ COMPONENT), where COMPONENT is a name like "node". */}}
 {{- define "shoal.labels" -}}
 app.kubernetes.io/name: shoal
 app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
@@ -26,7 +26,8 @@ subjects:
   - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ (first .).Release.Namespace | quote }}}
 {{- end }}
 
-{{/* What all pods have. Takes (list $ VALUES-OF-THE-COMPONENT). */}}
+{{/* The fields that every pod spec has. Takes (list $ VALUES), where VALUES is the component's part of
+     values.yaml. */}}
 {{- define "shoal.pod" -}}
 enableServiceLinks: false  # their variables would pass for Shoal's settings
 imagePullSecrets: {{ toJson (first .).Values.imagePullSecrets }}
@@ -62,7 +63,7 @@ csi.storage.k8s.io/{{ . }}-secret-namespace: {{ quote $.Release.Namespace }}
 {{- end }}
 {{- end }}
 
-{{/* Empty if they are off. */}}
+{{/* Yields "on" if volume snapshots are enabled, and otherwise nothing. */}}
 {{- define "shoal.snapshots" -}}
 {{- $wanted := toString .Values.driver.snapshots }}
 {{- if or (eq $wanted "true") (and (eq $wanted "auto") (.Capabilities.APIVersions.Has "snapshot.storage.k8s.io/v1")) }}on{{ end }}

@@ -1,4 +1,4 @@
-{{- /* What the schema can't check, or can't explain. */}}
+{{- /* Rejects invalid values that the chart's JSON schema can't detect, or can't explain in its error message. */}}
 {{- $cluster := .Values.cluster }}
 {{- if not .Values.image }}
   {{- fail "image is missing: build the Containerfile, push the image, and add --set image=REGISTRY/shoal:TAG" }}

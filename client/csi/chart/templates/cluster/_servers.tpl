@@ -1,6 +1,7 @@
-{{/* What metaservers and chunkservers share. All but the last take (list $ KIND). */}}
+{{/* Templates that metaservers and chunkservers share. They take (list $ KIND), where KIND is "metaserver" or
+     "chunkserver". Only shoal.metaservers takes just $. */}}
 
-{{/* What follows a pod's name in DNS. */}}
+{{/* The DNS domain of the pods of one kind of server. A pod's full name is POD.DOMAIN. */}}
 {{- define "shoal.domain" -}}
 {{- $ := first . -}}
 {{ $.Release.Name }}-{{ last . }}.{{ $.Release.Namespace }}.svc.{{ $.Values.cluster.domain }}

@@ -1,4 +1,5 @@
-{{- /* Two DaemonSets: each holds the mounts' descriptors while the other's pod is replaced. */}}
+{{- /* Each node runs the pods of two DaemonSets, "node" and "mounts". Both hold the file descriptors of the node's
+       FUSE mounts, so the mounts survive while either pod is replaced. */}}
 {{- define "shoal.nodePod" -}}
 {{ include "shoal.pod" (list . .Values.driver.node) }}
 priorityClassName: {{ quote .Values.driver.node.priorityClassName }}

@@ -1,4 +1,4 @@
-{{- /* For the sidecars: shoal-csi itself never calls the API server. */}}
+{{- /* These permissions are for the controller's CSI sidecars. shoal-csi itself never calls the API server. */}}
 {{- $self := list . "controller" }}
 {{- $name := printf "%s-controller" .Values.driver.name }}
 {{ include "shoal.account" $self }}
