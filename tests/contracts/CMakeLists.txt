@@ -1,4 +1,5 @@
-# The quick part of what `tools/test contracts` runs: one test a language. 77: its toolchain is not installed.
+# One test for each language binding, which runs the quick part of `tools/test contracts`. The test is skipped (exit
+# status 77) if the language's toolchain is not installed.
 file(GLOB scripts CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} */run)
 foreach(script ${scripts})
   get_filename_component(language ${script} DIRECTORY)
@@ -6,8 +7,8 @@ foreach(script ${scripts})
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run ${CMAKE_BINARY_DIR} --quick ${language})
 endforeach()
 
-# The S3 gateway, with boto3.
+# Tests the S3 gateway with the client library boto3.
 shoal_add_test(s3_test TIMEOUT 1200 LABELS cluster COMMAND ${CMAKE_SOURCE_DIR}/client/s3/tests/run ${CMAKE_BINARY_DIR})
 
-# The Kubernetes driver, with csi-sanity.
+# Tests the Kubernetes CSI driver, with the conformance suite csi-sanity among others.
 shoal_add_test(csi_test TIMEOUT 900 LABELS cluster COMMAND ${CMAKE_SOURCE_DIR}/client/csi/tests/run ${CMAKE_BINARY_DIR})

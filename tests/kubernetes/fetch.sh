@@ -1,11 +1,13 @@
 #!/bin/bash
-# Puts what is missing into $CACHE: Kubernetes, a small Debian, and the sidecars in the versions that the chart names.
+# Downloads or builds into $CACHE whatever is missing there: Kubernetes and Helm, a minimal Debian for container images,
+# and the CSI sidecars in the versions that the chart names.
 set -eu
 values=$(realpath "$(dirname "$0")/../../client/csi/chart/values.yaml")
 mkdir -p "$CACHE"
 cd "$CACHE"
 
-# cached FUNCTION ARGUMENT...: runs it in a new folder of its name, unless it has done so with these arguments.
+# cached FUNCTION ARGUMENT...: runs FUNCTION in an empty directory of the same name. Does nothing if its last run had
+# the same arguments and succeeded.
 cached() {
 	[ "$(cat "$1.done" 2>/dev/null)" != "$*" ] || return 0
 	echo "Fetching $*"
@@ -19,7 +21,8 @@ kubernetes() { micromamba create --quiet --yes --prefix "$PWD/env" --override-ch
 
 debian() { mmdebstrap --quiet --variant essential --include "$2" "$1" layer.tar; }
 
-# One module, so that they share their dependencies, and no optimisation: it takes minutes even so.
+# sidecars PROVISIONER RESIZER SNAPSHOTTER: builds these versions of the CSI sidecars. To save time, they are built in
+# one Go module, where they share dependencies, and without optimisation. Even so it takes minutes.
 sidecars() {
 	local from=github.com/kubernetes-csi/external programs
 	programs=("$from-provisioner/${1%%.*}/cmd/csi-provisioner@$1" "$from-resizer/${2%%.*}/cmd/csi-resizer@$2"

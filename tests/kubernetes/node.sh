@@ -1,6 +1,6 @@
 #!/bin/bash
-# Starts Kubernetes in $WORK, and runs a command: node.sh COMMAND...
-# It is process 1 of new namespaces, so that everything ends with it.
+# Starts a one-node Kubernetes with its files in $WORK, and then runs a command: node.sh COMMAND...
+# This script must be process 1 of new namespaces, so that all processes and mounts end when it exits.
 set -eu
 [ $$ -eq 1 ] || { echo "node.sh would change this machine: use tools/test kubernetes" >&2; exit 2; }
 here=$(dirname "$0")
@@ -9,7 +9,7 @@ export PATH=$CACHE/kubernetes/env/bin:$CACHE/sidecars/bin:$PATH:/usr/sbin
 export KUBECONFIG=$WORK/kubeconfig KUBECACHEDIR=$WORK/cache HELM_CACHE_HOME=$WORK/cache
 unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
 node=10.244.0.1
-api=10.96.0.1 # the address of its Service, so that no kube-proxy is needed
+api=10.96.0.1 # the API server listens directly on its Service's address, so that no kube-proxy is needed
 
 start() { "$@" </dev/null >"log/$1.log" 2>&1 & }
 await() {
@@ -18,14 +18,15 @@ await() {
 }
 
 protect_the_machine() {
-	# Copies of its FUSE mounts would keep them alive.
+	# This mount namespace has copies of the host's Shoal mounts. Detach them, or they would keep those mounts alive
+	# after the host has unmounted them.
 	findmnt -ln -o TARGET -t fuse.shoal | xargs -r -d '\n' umount --lazy --no-canonicalize || true
 	findmnt -lnR -o TARGET /sys/fs/cgroup | xargs -d '\n' -n 1 mount -o remount,bind,ro
 	mkdir lib sysctl
 	mount --bind lib /var/lib
 	mount --bind log /var/log
 	mount -t tmpfs tmpfs /run
-	# The kubelet sets these.
+	# The kubelet writes these sysctls. Cover them with ordinary files, so that the host's values don't change.
 	for name in vm/{overcommit_memory,panic_on_oom} kernel/{panic,panic_on_oops,keys/root_max{keys,bytes}}; do
 		cat /proc/sys/$name >sysctl/${name##*/}
 		mount --bind sysctl/${name##*/} /proc/sys/$name
@@ -77,7 +78,7 @@ start_control_plane() {
 }
 
 start_containerd() {
-	# Rootless, it does without cgroups.
+	# Wrap runc so that it runs in rootless mode, in which it works without writing to cgroups.
 	printf '#!/bin/sh\nexec runc --rootless=true "$@"\n' | install /dev/stdin runc-rootless
 	cat >containerd.toml <<-END
 		version = 2

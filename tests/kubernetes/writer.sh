@@ -1,5 +1,6 @@
 #!/bin/bash
-# Numbers the lines of two files, which stay open, and one of them locked, until /tmp/stop exists. Any error ends it.
+# Runs in a test pod, and appends consecutive numbers to two files until /tmp/stop exists. Both files stay open, and the
+# first stays locked. Any error ends the script, which shows that the pod's volume was disturbed.
 set -eu
 exec 3>/data/lines 4>/part/lines
 flock 3

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Uses the archive, the wheel and the jar of DIR in a new Debian 11, which is made there: archive.sh DIR
+# Tests the release tarball, the wheel and the jar in DIR on a new Debian 11, created in DIR/system: archive.sh DIR
 set -euo pipefail
 . "$(dirname "$0")/system.sh"
 cd "$1"

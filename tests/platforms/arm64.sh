@@ -1,22 +1,27 @@
 #!/bin/bash
-# Cross-builds HEAD for arm64 in a new Debian 12, which is made in DIR. Runs the unit tests under qemu-user, and one
-# cluster by turns with those programs and with the ones in build/bin: arm64.sh DIR
+# Cross-builds HEAD for arm64 in a new Debian 12, which is created in DIR: arm64.sh DIR
+# Runs the unit tests under qemu-user. Also starts one cluster three times on the same data: with the native programs in
+# build/bin, with the arm64 programs, and with the native ones again.
 set -euo pipefail
 . "$(dirname "$0")/system.sh"
 system=$1/system cluster=$1/cluster
 
-# A user namespace has a binfmt_misc of its own since Linux 6.7, so this machine's stays as it is.
+# Runs the shell commands on standard input in the Debian system, with arm64 programs going through qemu. qemu is
+# registered in a new user namespace, which since Linux 6.7 has its own binfmt_misc, so the host's does not change.
 emulated() {
 	local register='mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
 		cat /usr/lib/binfmt.d/qemu-aarch64.conf >/proc/sys/fs/binfmt_misc/register'
 	printf 'unshare --map-root-user --mount bash -ec %q' "$register; cd /srv/shoal; $(cat)" | in_system "$system" --net
 }
 
-# turn CLUSTER NAME: checks what earlier turns have written, and writes and codes the same under NAME.
+# turn CLUSTER NAME: starts the cluster, copies sample files into its directory NAME, erasure-codes them, and stops the
+# cluster. Also checks the directories that earlier calls wrote, possibly with another architecture's programs.
 turn() {
 	export SHOAL_CONFIG=$1/shoal.conf
 	build/bin/shoal dev start --dir "$1" --metaservers 3 --chunkservers 4 >/dev/null
-	sync -f "$1"  # qemu-user hides direct I/O, and without that a scrub needs clean pages
+	# qemu-user offers no direct I/O, and without it a scrub can't read data that is still dirty in the page cache, so
+	# write that out first.
+	sync -f "$1"
 	build/bin/shoal scrub shoal:/
 	if [ ! -d "$1/sample" ]; then
 		cp -r docs "$1/sample"
@@ -24,10 +29,12 @@ turn() {
 	fi
 	cp -r "$1/sample" "$1/mnt/$2"
 	for written in "$1"/mnt/*; do diff -r "$1/sample" "$written"; done
-	find "$1/mnt/$2" -type f -exec sync {} +  # qemu-user does not pass on the ioctl of `shoal sync`
+	# Sync each file, because qemu-user does not pass on the ioctl that `shoal sync` uses.
+	find "$1/mnt/$2" -type f -exec sync {} +
 	build/bin/shoal policy set "shoal:/$2" --code 2+2 --after 0 --recursive --wait
 	build/bin/shoal fsck
-	for pid in $(cat "$1"/run/chunkserver-[12].pid); do  # so that the parity of every turn is decoded
+	# Stop two of the four chunkservers, so that the reads below must use the parity that each architecture computed.
+	for pid in $(cat "$1"/run/chunkserver-[12].pid); do
 		kill "$pid"
 		tail --pid "$pid" -f /dev/null
 	done
@@ -63,7 +70,7 @@ mv "$system$cluster" "$1"
 native_turn last
 
 echo "== the unit tests"
-# The namespace has no loop devices, and only one user.
+# Leave out the tests that need loop devices or several users: the user namespace has neither.
 emulated <<'END'
 ctest --test-dir build -j $((5 * $(nproc))) --output-on-failure -LE 'cluster|fuzz' -E 'loop_disk_test|mount_posix_test'
 END

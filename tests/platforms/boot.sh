@@ -1,6 +1,7 @@
 #!/bin/bash
-# Boots Debian 12 with systemd in an emulator, and takes its mounts through reboots: boot.sh DIR [MACHINE...]
-# DIR/new has this tree's packages. Those of the last release are built into DIR/old, unless SHOAL_OLD_PACKAGES names them.
+# Boots Debian 12 with systemd in an emulator, and tests that Shoal's mounts cope with reboots: boot.sh DIR [MACHINE...]
+# DIR/new must hold this tree's Debian packages. The last release's packages are built into DIR/old, unless
+# SHOAL_OLD_PACKAGES names a directory that has them.
 set -euo pipefail
 . "$(dirname "$0")/system.sh"
 work=$(realpath -m "$1")
@@ -15,7 +16,7 @@ if [ ! -d "$old" ]; then
 fi
 
 if [ ! -e "$work/disk" ]; then
-	# What the packages depend on, as the machine reaches no mirror.
+	# The emulated machine can't reach a Debian mirror, so preinstall the libraries that Shoal's packages depend on.
 	libraries=$(for package in "$work"/new/shoal-*.deb; do dpkg-deb --field "$package" Depends; done |
 		grep -oE '\blib[a-z0-9.+-]+' | sort -u | paste -sd,)
 	mmdebstrap --quiet --variant important --skip check/empty \

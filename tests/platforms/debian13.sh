@@ -1,5 +1,6 @@
 #!/bin/bash
-# Runs the README's two commands on a clone of HEAD in a new Debian 13, which is made in DIR: debian13.sh DIR
+# Runs tools/quickstart, tools/test full and a test of FIPS mode on a clone of HEAD: debian13.sh DIR
+# They run in a new Debian 13, which is created in DIR/system.
 set -euo pipefail
 . "$(dirname "$0")/system.sh"
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Starts DIR/shoal.oci.tar with runc, without a network: image.sh DIR
+# Tests the container image DIR/shoal.oci.tar by running it with runc, without a network: image.sh DIR
 set -euo pipefail
 cd "$1"
 fail() { echo "FAILED: $*"; cat log; exit 1; }
@@ -10,7 +10,8 @@ tar -xf shoal.oci.tar -C oci
 umoci unpack --image oci:shoal bundle
 trap 'container delete --force shoal' EXIT
 
-# Starts it after a change to its configuration, given in Python.
+# start CODE: runs the Python CODE to change `config`, the container's OCI configuration. Then starts the container, and
+# waits until the cluster in it is ready.
 start() {
 	python3 -c "import json
 config = json.load(open('bundle/config.json'))
@@ -23,7 +24,7 @@ json.dump(config, open('bundle/config.json', 'w'))"
 }
 stop() { container kill shoal TERM; wait $! || fail "it did not stop cleanly"; }
 
-# Engines give these by default.
+# First run without FUSE, adding only capabilities that Docker and Podman grant by default.
 start "for some in config['process']['capabilities'].values(): some += ['CAP_CHOWN', 'CAP_DAC_OVERRIDE', 'CAP_FOWNER']"
 container exec shoal shoal cp /etc/passwd shoal:/kept
 stop

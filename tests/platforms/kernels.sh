@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs tests of the mount under the kernels of Debian's releases: kernels.sh DIR [5.10|6.1|6.12...]
-# They are more than tools/test full runs there, and it must have built them. DIR is ignored.
+# This runs more tests than `tools/test full` runs under those kernels. Run that first, to build them. DIR is ignored.
 set -euo pipefail
 . "$(dirname "$0")/system.sh"
 shift
@@ -8,7 +8,7 @@ shift
 cd "$root"
 [ -x build/bin/tests/mount_test ] || { echo "The tests are not built. Run tools/test full first." >&2; exit 1; }
 
-# Those that depend most on the kernel, shortened for the emulator.
+# Runs the tests that depend most on the kernel, with fewer steps because the emulator is slow.
 tests() {
 	local failed=0
 	tests/platforms/mount_cases || failed=1

@@ -1,19 +1,21 @@
-# Other Debian systems in directories, for the scripts beside this one.
+# Shell functions that create a Debian system in a directory, and run commands in it. The scripts here source this file.
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 
-# make_system DIR RELEASE PACKAGE,... [OPTION OF MMDEBSTRAP...]
+# make_system DIR RELEASE PACKAGE,... [OPTION OF MMDEBSTRAP...]: installs a minimal Debian with these packages in DIR.
 make_system() {
 	mkdir -p "$1"
 	mmdebstrap --quiet --variant apt --include "mount,$3" "${@:4}" "$2" "$1"
-	ln -sf ../proc/self/mounts "$1/etc/mtab"  # as a boot does; fusermount3 needs it
-	mknod -m 0666 "$1/fuse" c 10 229  # as udev makes it; this machine's may be for root only
+	ln -sf ../proc/self/mounts "$1/etc/mtab"  # fusermount3 needs this link, which is normally created at boot
+	# The FUSE device, with the mode that udev gives it. in_system mounts it over /dev/fuse, since the host's device
+	# may be for root only.
+	mknod -m 0666 "$1/fuse" c 10 229
 	cp /etc/hosts "$1/etc/hosts"
-	# For pip behind a site's own proxy.
+	# Copy the host's local CA certificates, so that pip works behind a proxy that has its own certificate.
 	[ ! -d /usr/local/share/ca-certificates ] || cp -r /usr/local/share/ca-certificates "$1/usr/local/share"
 }
 
-# in_system DIR [OPTION OF UNSHARE...]: runs its input there, with mounts and processes of its own.
-# With pivot_root, as the kernel allows no user namespaces below a chroot.
+# in_system DIR [OPTION OF UNSHARE...]: runs the shell commands on standard input with DIR as the root, in new mount and
+# PID namespaces. It uses pivot_root, because the kernel does not let a chrooted process create user namespaces.
 in_system() {
 	unshare --mount --pid --fork --kill-child "${@:2}" bash -ec 'ip link set lo up; mount --rbind "$0" "$0"; cd "$0"
 		mount -t proc proc proc; mount -t sysfs -o ro sysfs sys; mount --rbind /dev dev; mount -t tmpfs tmpfs dev/shm
@@ -23,7 +25,7 @@ in_system() {
 			HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin bash -ec "$1"; exit' "$1" "$(cat)"
 }
 
-# check_out DIR: HEAD, and nothing that is not committed.
+# check_out DIR: makes DIR a git checkout of this repository's HEAD, without any uncommitted changes.
 check_out() {
 	git init --quiet --initial-branch main "$1"
 	git -C "$1" fetch --quiet "$root" HEAD

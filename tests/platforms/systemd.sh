@@ -1,4 +1,5 @@
 #!/bin/bash
-# Runs the test of the installation on machines that boot a real systemd: systemd.sh PACKAGES
+# Runs tests/cluster/hosts/installation.py on test machines that boot a real systemd: systemd.sh PACKAGES
+# PACKAGES is a directory with Shoal's Debian packages.
 tests=$(cd "$(dirname "$0")/.." && pwd)
 PYTHONPATH=$tests exec python3 "$tests/cluster/hosts/installation.py" "$1" --systemd

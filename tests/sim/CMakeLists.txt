@@ -1,4 +1,4 @@
-# The deterministic simulator: docs/internals/simulator.md.
+# Builds and tests the deterministic simulator, which docs/internals/simulator.md describes.
 add_library(shoal-sim MODULE
   preload/clocks.cc preload/control.cc preload/descriptors.cc preload/disk.cc preload/events.cc preload/file_io.cc
   preload/file_names.cc preload/file_status.cc preload/host.cc preload/journal.cc preload/network.cc
@@ -16,7 +16,7 @@ target_link_libraries(mount-model PRIVATE shoal_api)
 add_dependencies(shoal-sim mount-model)
 add_dependencies(default_tests shoal-sim)
 
-if(CMAKE_CROSSCOMPILING)  # this machine's Python can't load the library
+if(CMAKE_CROSSCOMPILING)  # register no tests, since the host's Python can't load the cross-compiled libraries
   return()
 endif()
 
@@ -34,7 +34,8 @@ else()
   set(points */kill,convert:*,build:*,part:*)
 endif()
 
-# Fixed seeds, so that a commit fails only for what it has changed. `tools/test search` tries new ones.
+# These tests use fixed seeds, so that a failure comes from the commit under test and not from a new random case.
+# `tools/test search` tries new seeds.
 set(histories TIMEOUT 3600 LABELS cluster background COMMAND)
 set(sim ${CMAKE_SOURCE_DIR}/tools/sim --bin ${CMAKE_BINARY_DIR}/bin --jobs 1 --shrink 0)
 shoal_add_test(sim_seeds_test ${histories} ${sim} --seeds 1..50)

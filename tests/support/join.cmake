@@ -1,12 +1,14 @@
-# With SHOAL_UNITY, the tests of one CMakeLists.txt are one program, and their sources are compiled a dozen at a time:
-# most of a source's time goes into the templates that all of them instantiate. build/bin/tests/NAME is a link to that
-# program, which then runs only the tests of NAME (joined_main.cc).
+# With SHOAL_UNITY, all tests of one CMakeLists.txt are linked into one program, and their sources are compiled twelve
+# at a time, because most compile time goes into templates that all of them instantiate. build/bin/tests/NAME is a
+# symbolic link to that program. Called by that name, the program runs only the tests of NAME (see joined_main.cc).
 #
-# Names in *_test.cc files cannot clash, since each gets a namespace of its own. Two things are left:
-# - Helpers (headers and other sources) of one CMakeLists.txt need different names, or the compiler finds a redefinition.
-# - So do fixtures, or GoogleTest says that "all tests in the same test suite must use the same test fixture class".
+# Names in the unnamed namespace of a *_test.cc file can't clash, since each file is wrapped in its own namespace.
+# Two kinds of names must still be unique among the tests of one CMakeLists.txt:
+# - Names in helpers (headers and other sources), or the compiler reports a redefinition.
+# - Fixture names, or GoogleTest says that "all tests in the same test suite must use the same test fixture class".
 
-# shoal_join_test(PROGRAM_VARIABLE NAME SOURCE...): adds a test to this folder's program, whose target is returned.
+# shoal_join_test(RESULT NAME SOURCE...): adds the sources of the test NAME to the program that all tests of this folder
+# share. Sets the variable RESULT to that program's target.
 function(shoal_join_test result name)
   file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
   string(MAKE_C_IDENTIFIER ${folder} program)
@@ -30,7 +32,8 @@ function(shoal_join_test result name)
   endforeach()
 endfunction()
 
-# At the end of the CMakeLists.txt, when all sources are known.
+# Adds the collected sources to a folder's shared test program, with a generated table of which source belongs to which
+# test. CMake calls this at the end of the folder's CMakeLists.txt, when all sources are known.
 function(shoal_finish_joined program)
   get_target_property(sources ${program} SHOAL_SOURCES)
   get_target_property(owners ${program} SHOAL_OWNERS)
@@ -48,13 +51,15 @@ function(shoal_finish_joined program)
   target_sources(${program} PRIVATE ${folder}/owners.cc)
 endfunction()
 
-# Sets the variable, which names a source, to a copy in FOLDER whose unnamed namespace lies in one that is named after the
-# source. Messages and debuggers still name the original.
+# Copies the source whose path is in `variable` into `folder`, and sets `variable` to the copy's path. The copy wraps
+# the unnamed namespace in a namespace named after the source, so that its names can't clash with another source's. A
+# #line directive makes compiler messages and debuggers refer to the original.
 function(shoal_copy_into_namespace variable folder)
   set(original ${${variable}})
   file(RELATIVE_PATH path ${CMAKE_CURRENT_SOURCE_DIR} ${original})
   string(MAKE_C_IDENTIFIER ${path} id)
-  file(RELATIVE_PATH from_build ${CMAKE_BINARY_DIR} ${original})  # the same in every checkout, for ccache
+  # A relative path is the same in every checkout, so ccache can share the result.
+  file(RELATIVE_PATH from_build ${CMAKE_BINARY_DIR} ${original})
   add_custom_command(OUTPUT ${folder}/${id}.cc DEPENDS ${original} VERBATIM
     COMMAND sed -e "1i #line 1 \"${from_build}\"" -e "s|^namespace {$|namespace ${id} { &|" -e "s|^}  // namespace$|} &|"
             ${original} > ${folder}/${id}.cc)

@@ -1,5 +1,6 @@
-# Which tests run beside each other, and in which order: all of it follows from tests/tiers.
-# tools/test gives ctest five slots for each processor. A test takes one, and another for each quarter of a processor that it uses.
+# Derives from the table tests/tiers which tests ctest runs in parallel, and in which order.
+# tools/test gives ctest five job slots per processor (fewer if memory is short). A test takes one slot, plus one for
+# each 25% of a processor that it uses.
 
 set(tiers ${CMAKE_CURRENT_LIST_DIR}/../tiers)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${tiers})
@@ -11,9 +12,10 @@ foreach(row ${rows})
   endif()
 endforeach()
 
-add_custom_target(default_tests)  # what the default tier builds
+add_custom_target(default_tests)  # builds what `tools/test default` needs
 
-# shoal_schedule(NAME): a test without a row runs in the full tier, where the test `tiers` asks for one.
+# shoal_schedule(NAME): sets the ctest properties of a test from its row in tests/tiers. A test without a row is left
+# out of the default tier but runs in the full tier, where the test `tiers` fails and reports the missing row.
 function(shoal_schedule name)
   if(NOT shoal_row_${name})
     return()
@@ -23,7 +25,8 @@ function(shoal_schedule name)
   math(EXPR slots "1 + ${load} / 25")
   set_tests_properties(${name} PROPERTIES PROCESSORS ${slots})
   if(NOT full STREQUAL "-")
-    # Those begin first that take the most slots for the longest: later, small tests would take each slot that is freed.
+    # ctest starts tests with a high COST first. Favour long tests that need many slots: later they could not start,
+    # because small tests would take each slot as soon as it is free.
     math(EXPR cost "${full} * ${slots} * ${slots}")
     set_tests_properties(${name} PROPERTIES COST ${cost})
   endif()
@@ -34,7 +37,8 @@ function(shoal_schedule name)
     endif()
   endif()
   if("alone" IN_LIST traits)
-    set_tests_properties(${name} PROPERTIES RUN_SERIAL TRUE COST 100000)  # first, or it would wait for the longest
+    # Start such a test first, or it would have to wait until the longest running test has ended.
+    set_tests_properties(${name} PROPERTIES RUN_SERIAL TRUE COST 100000)
   endif()
   if("downloads" IN_LIST traits)
     set_tests_properties(${name} PROPERTIES RESOURCE_LOCK network)

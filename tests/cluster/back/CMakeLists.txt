@@ -1,4 +1,4 @@
-# Each back_*_test.py is a test of that name.
+# Registers each back_*_test.py as a test, named after the file.
 file(GLOB scripts CONFIGURE_DEPENDS back_*_test.py)
 foreach(script ${scripts})
   get_filename_component(name ${script} NAME_WE)

@@ -1,4 +1,4 @@
-# Each cache_*_test.py is a test of that name.
+# Registers each cache_*_test.py as a test, named after the file.
 file(GLOB scripts CONFIGURE_DEPENDS cache_*_test.py)
 foreach(script ${scripts})
   get_filename_component(name ${script} NAME_WE)

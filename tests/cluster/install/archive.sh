@@ -1,5 +1,6 @@
 #!/bin/bash
-# Makes the archive of a build in an empty directory, and starts a cluster from it: archive.sh BUILD DIR
+# Packs a build into the release tarball, unpacks that, and starts a cluster from it: archive.sh BUILD DIR
+# DIR must be empty. First checks that tarball, wheel and jar are refused if they claim to run with too old a glibc.
 set -euo pipefail
 packaging=$(dirname "$(realpath "$0")")/../../../tools/packaging
 fail() { echo "FAILED: $*"; exit 1; }
@@ -16,7 +17,7 @@ mkdir 'any where'
 tar -xf "$("$packaging/archive" "$1" .)" -C 'any where' --strip-components 1
 cd 'any where'
 ls include/shoal/shoal.h lib/systemd/system/shoal-metaserver.service share/man/man1/shoal.1.gz install
-needs=$(ldd bin/*) || true  # shoal-s3 is linked statically
+needs=$(ldd bin/*) || true  # ldd fails on shoal-s3, which is linked statically
 ! grep '=>' <<<"$needs" | grep -vE 'any where|lib(c|m|z|gcc_s|stdc\+\+)\.so' || fail "it needs these of the system"
 
 trap 'bin/shoal dev wipe >/dev/null' EXIT

@@ -1,5 +1,5 @@
-# A project that takes Shoal's sources in, and tests of its own. install_test configures it with FETCHCONTENT_SOURCE_DIR_SHOAL;
-# tests/contracts/c builds all of it from a git URL.
+# An outside project that gets Shoal's sources with FetchContent, and enables CTest for itself. install_test only
+# configures it, from local sources (FETCHCONTENT_SOURCE_DIR_SHOAL). tests/contracts/c builds it from a git URL.
 cmake_minimum_required(VERSION 3.25)
 project(takes_shoal LANGUAGES CXX)
 include(CTest)

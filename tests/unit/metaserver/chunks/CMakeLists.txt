@@ -1,4 +1,4 @@
-# Scripted chunkservers in the test's process.
+# A test library that runs a metaserver with fake, scripted chunkservers inside the test's process.
 add_library(shoal_fake_cluster STATIC fake_cluster.cc)
 target_link_libraries(shoal_fake_cluster PUBLIC shoal_metaserver shoal_test_support GTest::gtest)
 shoal_compile_quickly(shoal_fake_cluster)
