@@ -1,7 +1,8 @@
-# The compiler and libraries of the build, for any Linux with glibc 2.28 or later. What they build runs on those, too.
-# tools/packaging/conda installs and uses them. By hand on arm64, write linux-aarch64 for linux-64.
-# Versions are exact, so that a commit that compiles today still does next year. Build strings differ between processors,
-# so there are none. After changing a version, run tools/release.
+# A conda environment with the compiler and libraries for building Shoal on any Linux with glibc 2.28 or later. The
+# resulting programs run on all such systems too. tools/packaging/conda installs and uses the environment. To install it
+# by hand on arm64, replace linux-64 with linux-aarch64.
+# Versions are pinned, so that a commit that compiles today still does next year. Conda's build strings are not pinned,
+# since they differ between architectures. After changing a version, run tools/release to test it.
 name: shoal
 channels:
   - conda-forge
@@ -19,7 +20,7 @@ dependencies:
   - gtest==1.18.0
   - isa-l==2.32.1
   - leveldb==1.23
-  - libabseil==20260526.0  # the headers of protobuf include it
+  - libabseil==20260526.0  # protobuf's headers include abseil's
   - libfuse3==3.18.2
   - libmicrohttpd==1.0.10
   - libprotobuf==7.35.1

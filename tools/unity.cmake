@@ -1,9 +1,11 @@
-# Compiling several sources as one unit.
+# Unity builds: compiling several sources as one translation unit.
 
-# shoal_unity([WHOLE] TARGET...): where SHOAL_UNITY is on, twelve sources of a folder are compiled as one, since most of the time
-# goes into what all of them include and instantiate. So their unnamed namespaces may not use a name twice in a folder.
-# WHOLE: about 24 sources of any folders, so a name may not be used twice in the target. Only sources with equal options are joined.
-# CMake's own unity builds name the sources by absolute paths, with which ccache finds nothing from another checkout.
+# shoal_unity([WHOLE] TARGET...): if SHOAL_UNITY is on, compiles up to twelve sources of a folder as one unit, since
+# most compile time goes into the headers and templates that they share. So names in unnamed namespaces must be unique
+# within a folder. With WHOLE, a unit has up to 28 sources from any folders, so the names must be unique within the
+# target.
+# Only sources with the same COMPILE_OPTIONS share a unit. Those with SKIP_PRECOMPILE_HEADERS are compiled alone.
+# CMake's own unity builds are not used: they include sources by absolute path, so checkouts could not share a ccache.
 function(shoal_unity)
   if(NOT SHOAL_UNITY)
     return()

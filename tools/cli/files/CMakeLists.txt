@@ -1,4 +1,5 @@
-# The commands on files that need no mount. What all commands share (../command.h, ../cluster.h) comes from the program.
+# The `shoal` commands that work on files without a mount, such as cp and ls. The helpers that all commands share
+# (../command.h, ../cluster.h) are not in this library: the `shoal` program defines them.
 add_library(shoal_files STATIC
   cache.cc cat.cc cp.cc cp_report.cc cp_sources.cc du.cc file_command.cc find.cc find_tests.cc interrupt.cc local_tree.cc
   ls.cc mkdir.cc mv.cc place.cc rm.cc stream.cc tail.cc walk_tree.cc wildcards.cc)

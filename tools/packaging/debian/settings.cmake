@@ -1,6 +1,6 @@
-# Moves the settings files of the staged packages to /usr/share/shoal, from where a first installation copies them.
-# They list all settings, and so change with most releases. As conffiles, they would stop each upgrade with a question
-# on every machine that has edited them.
+# Moves the settings files of the staged packages from /etc/shoal to /usr/share/shoal. On a first installation, postinst
+# copies them back. The files list all settings, and so change with most releases. If they were conffiles, dpkg would
+# stop such an upgrade with a question on every machine where they were edited.
 foreach(component metaserver chunkserver client)
   set(top ${CPACK_TEMPORARY_DIRECTORY}/${component})
   file(MAKE_DIRECTORY ${top}/usr/share/shoal)
