@@ -7,7 +7,8 @@
 namespace shoal {
 namespace {
 
-// The words of all states up to `last`, each of which must lead back to its state.
+// Returns the names of all enum values up to `last`, separated by spaces. Checks that each name parses back to its
+// value.
 template <typename State>
 std::string WordsThrough(State last) {
   std::string words;

@@ -1,5 +1,5 @@
-// The rule at the head of common/base/task.h: in each form that it allows, every object is destroyed once, and lives as
-// long as the awaited coroutine needs it.
+// Tests each form of co_await that common/base/task.h allows: every object must be destroyed exactly once, and must
+// live as long as the awaited coroutine needs it.
 #include "common/base/task.h"
 
 #include <gtest/gtest.h>
@@ -15,11 +15,12 @@
 namespace shoal {
 namespace {
 
-// What lives, and how often a dead object was used or destroyed.
+// The addresses of the live Counted objects, and how often one was used or destroyed after its destruction.
 std::set<const void*> alive;
 int dead_used;
 
-// An object that is counted.
+// An int wrapper that tracks its lifetime in the globals `alive` and `dead_used`, to reveal leaks and use after
+// destruction.
 class Counted {
  public:
   explicit Counted(int value) : value_(value) { alive.insert(this); }
@@ -82,7 +83,8 @@ struct Object {
   }
 };
 
-// Each returns `value`, or the error of a call in it when that is negative.
+// A coroutine that uses one form of co_await. It returns `value`; if `value` is negative, it may instead return the
+// error of a coroutine that it awaits.
 using Form = Task<Result<int>> (*)(int value);
 struct NamedForm {
   const char* name;

@@ -72,7 +72,8 @@ TEST(CachedNames, GoWithARename) {
   EXPECT_TRUE(names.Remove(kOther, "b"));
 }
 
-// The rename holds the lock for which the expiry of the old name waits.
+// A rename holds the kernel's directory lock, so an invalidation of the old name waits and then misses the entry. The
+// entry must therefore still count as cached, under its new name.
 TEST(CachedNames, GoWithARenameWhileTheyExpire) {
   Ledger ledger(NewMemory());
   CachedNames names(ledger);

@@ -7,7 +7,7 @@
 namespace shoal::fuse {
 namespace {
 
-// The kernel knows /from/dir and /to, and another mount has moved the directory to /to/dir.
+// The kernel has cached /from/dir and /to, and another mount has moved /from/dir to /to/dir.
 class DirectoryMovesTest : public testing::Test {
  protected:
   using Step = DirectoryMoves::Step;
@@ -22,7 +22,8 @@ class DirectoryMovesTest : public testing::Test {
     moves_.Placed(kTo, kTop, "to");
     moves_.Placed(kDir, kFrom, "dir");
   }
-  // kWalker's lookup has made the kernel try the move.
+  // Simulates a lookup by the thread kWalker that makes the kernel try to move the directory to /to/dir. `probe` is the
+  // outcome of the invalidation that tests whether the move worked.
   void Try(const Notification& probe) {
     ASSERT_EQ(moves_.Conclude(Step::kTry, kDir, kTo, "dir", kWalker), Step::kTry);
     moves_.Follow(kDir, std::make_shared<Notification>(probe));
@@ -74,7 +75,7 @@ TEST_F(DirectoryMovesTest, ADirectoryCannotGoBelowItself) {
   EXPECT_EQ(moves_.Plan(kFrom, kDir, "from"), Step::kRefused);
   EXPECT_EQ(moves_.Conclude(Step::kRefused, kFrom, kDir, "from", kWalker), Step::kRefused);
   EXPECT_EQ(moves_.LineOf(kFrom), (std::vector{kFrom, kTop}));
-  EXPECT_FALSE(moves_.MayGetLocks(kWalker));  // its walk may have no attempt left
+  EXPECT_FALSE(moves_.MayGetLocks(kWalker));  // this thread's path walk may have used up its one retry
   EXPECT_TRUE(moves_.MayGetLocks(kSecondWalker));
 }
 
@@ -104,7 +105,7 @@ TEST_F(DirectoryMovesTest, AWalkRisksASecondMoveOnlyIfItsFirstHasWorked) {
   EXPECT_EQ(moves_.AfterDrop(kWalker, kFound), Step::kRefused);
   Try(kFound);
   EXPECT_EQ(moves_.AfterDrop(kWalker, kFound), Step::kTry);
-  kernel_.expires_names = false;  // then a probe can't tell
+  kernel_.expires_names = false;  // on such a kernel, the mount can't confirm that the first move worked
   EXPECT_EQ(moves_.AfterDrop(kWalker, kFound), Step::kRefused);
 }
 

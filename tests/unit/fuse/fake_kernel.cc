@@ -28,7 +28,8 @@ std::string FakeKernel::Run(int events) {
   return size_told_ && size_ < stored_size_ ? "the kernel takes the file for shorter" : "";
 }
 
-// Some threads are slow, so that a whole change can pass between two of their actions.
+// Runs one action of one simulated thread. Returns false if no thread can make progress. Newer threads usually go
+// first, so that a whole write can happen between two actions of an older thread.
 bool FakeKernel::Advance() {
   std::vector<std::list<Thread>::iterator> order;
   for (auto at = threads_.end(); at != threads_.begin();) order.push_back(--at);
@@ -39,7 +40,7 @@ bool FakeKernel::Advance() {
     if (thread->empty()) threads_.erase(thread);
     return true;
   }
-  return threads_.size() > order.size();  // one waits for a write-back that it has begun
+  return threads_.size() > order.size();  // a blocked thread that has started a writeback counts as progress
 }
 
 void FakeKernel::BeginEvent() {
@@ -52,7 +53,8 @@ void FakeKernel::BeginEvent() {
   else if (!pending_) BeginChange();
 }
 
-// A program may see either value of a cell that is being changed, if the file had that cell before.
+// Returns a description of a wrong size or cell value in the kernel's cache, or "". A cell that is being written may
+// show its new value, or its old one if it was within the file before the write.
 std::string FakeKernel::Check() const {
   if (truncating_) return "";
   if (size_ > stored_size_) return "the kernel takes the file for longer";
@@ -94,7 +96,8 @@ void FakeKernel::Read(uint64_t page) {
   threads_.push_back({serve, take});
 }
 
-// The mount raises the size before it gives a mapping its pages.
+// Simulates a write to one cell through a shared mapping. Does nothing while the kernel's file size is outdated,
+// because the real mount corrects that size before it gives a mapping its pages.
 void FakeKernel::Store(uint64_t cell) {
   const auto page = pages_.find(cell / kPerPage);
   if (!file_.MayBeMapped() || page == pages_.end() || cell >= size_ || size_ != expected_size_) return;
@@ -103,7 +106,8 @@ void FakeKernel::Store(uint64_t cell) {
   page->second.dirty = true;
 }
 
-// As before Linux 6.16: the page is clean as soon as its copy is queued.
+// Starts the writeback of a dirty page. As in Linux before 6.16, the page counts as clean as soon as a copy of it is
+// queued.
 void FakeKernel::WriteBack(uint64_t page) {
   const auto found = pages_.find(page);
   if (found == pages_.end() || !found->second.dirty || !writing_back_.insert(page).second) return;
@@ -132,7 +136,8 @@ void FakeKernel::WriteBack(uint64_t page) {
   threads_.push_back({read, write});
 }
 
-// False: it waits for a page.
+// Invalidates the cached pages that contain `cells`, starting the writeback of dirty ones. Returns false if it must
+// wait for a page that is being read or is still dirty.
 bool FakeKernel::DropPages(Extent cells) {
   for (uint64_t page = cells.begin / kPerPage; page * kPerPage < cells.end; ++page) {
     WriteBack(page);
@@ -148,7 +153,8 @@ void FakeKernel::ZeroInPage(uint64_t from, uint64_t to) {
     page->second.cells[cell % kPerPage] = 0;
 }
 
-// What the kernel does before it sends the pending change.
+// Does to the page cache what the kernel does before it sends the pending change to the mount. Returns false if it must
+// wait.
 bool FakeKernel::Send() {
   const Change& change = pending_->change;
   const Extent cells = CellsOf(change.extent());
@@ -158,14 +164,17 @@ bool FakeKernel::Send() {
   if (change.kind != Change::Kind::kCached) return true;
   if (!traits_.keeps_overwritten) ZeroInPage(size_, cells.begin);
   for (uint64_t cell = cells.begin; cell < cells.end; ++cell) {
-    const bool whole = cell % kPerPage == 0 && cell + kPerPage <= cells.end;  // such a page needs no read
+    // A page that is overwritten completely enters the cache without being read.
+    const bool whole = cell % kPerPage == 0 && cell + kPerPage <= cells.end;
     if (whole || pages_.contains(cell / kPerPage)) pages_[cell / kPerPage].cells[cell % kPerPage] = pending_->value;
   }
   file_.FillsPages(change.extent());
   return true;
 }
 
-// After a direct write, the kernel takes the size first, and drops pages afterwards. After a copy, it does the reverse.
+// Does the kernel's next step after the mount has answered the pending change; returns false if it must wait. After a
+// direct write, the kernel updates the file size first and then invalidates pages. After copy_file_range, the order is
+// reversed.
 bool FakeKernel::TakeAnswer() {
   const Change& change = pending_->change;
   if (!change.outcome) return true;
@@ -185,7 +194,8 @@ bool FakeKernel::TakeAnswer() {
 
 // ---- another mount ----
 
-// Its recall has dropped all pages. After a truncation, a thread gets the smaller size, and zeroes behind it later.
+// Simulates another mount that rewrites the file with a random size, after a lease recall has invalidated all cached
+// pages here. If the file shrinks, a thread learns the smaller size, and only later zeroes the cached page beyond it.
 void FakeKernel::ChangeElsewhere() {
   if (!threads_.empty() || !DropPages({0, kCells}) || !threads_.empty()) return;
   const uint64_t size = Below(kCells);
@@ -211,7 +221,9 @@ void FakeKernel::BeginChange() {
   const bool append = (kind == kCached || kind == kDirect) && Below(3) == 0;
   const uint64_t length = 1 + Below(5), offset = append ? size_ : Below(kCells), place = append ? stored_size_ : offset;
   if (place + length > kCells || (kind == kZero && offset + length > size_)) return;
-  if (kind != kTruncate && !file_.in_flight.stores.empty()) return;  // which offset would the kernel take?
+  // While a notification is raising the kernel's file size, the model can't tell which offset the kernel would use, so
+  // it starts only truncations.
+  if (kind != kTruncate && !file_.in_flight.stores.empty()) return;
   const Change change{.kind = kind,
                       .offset = Bytes(offset),
                       .length = Bytes(length),
@@ -240,7 +252,8 @@ void FakeKernel::BeginChange() {
   threads_.push_back(std::move(thread));
 }
 
-// As FileChange::Begin and Finish.
+// Appends to `thread` the steps that the mount runs before or after a change, as FileChange::Begin and
+// FileChange::Finish do.
 void FakeKernel::AddSteps(Thread* thread, bool before) {
   for (const Step step : kStepOrder) {
     const auto needed = std::make_shared<bool>();
@@ -288,7 +301,7 @@ bool FakeKernel::RunStep(Step step) {
   }
 }
 
-// The engine's part. A direct write may fail.
+// Applies the pending change to the stored file. One direct write in five fails instead, and changes nothing.
 bool FakeKernel::Execute() {
   Change& change = pending_->change;
   const Extent cells = pending_->cells;

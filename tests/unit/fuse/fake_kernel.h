@@ -1,4 +1,5 @@
-// FakeKernel: Linux's page cache and size of one FUSE file, and a mount that runs the steps of file_steps.h.
+// FakeKernel: a model of the pages and size that Linux caches for one FUSE file, and of a mount that keeps them correct
+// with the steps in file_steps.h.
 #pragma once
 
 #include <algorithm>
@@ -17,20 +18,22 @@
 
 namespace shoal::fuse {
 
-// The file consists of cells, four to a page, and each write gives its cells a value of its own. Whatever takes several
-// requests is a thread: a list of actions, between which the other threads may run.
+// Simulates random reads and writes of one file, and checks what programs would see. The file consists of cells, four
+// to a page, and each write fills its cells with a unique value. An operation with several stages is a simulated
+// thread: a list of actions, between which other threads may run.
 class FakeKernel {
  public:
-  // The mount leaves out the step `omitted`.
+  // If `omitted` is set, the simulated mount skips that step, so that a test can show that the step is needed.
   FakeKernel(uint64_t seed, KernelTraits traits, bool mapped, std::optional<Step> omitted);
 
-  // Does so many random events, and lets all threads end. Returns the first fault that a program could see, or "".
+  // Starts up to `events` random operations, and runs them to their end. Returns a description of the first fault
+  // found, such as wrong bytes, a wrong size or a deadlock, or "" if there is none.
   std::string Run(int events);
 
  private:
   static constexpr uint64_t kPerPage = 4, kCells = 4 * kPerPage;
   using Cells = std::array<int, kCells>;
-  using Action = std::function<bool()>;  // false: it must wait
+  using Action = std::function<bool()>;  // returns false if the thread is blocked and must retry the action
   using Thread = std::deque<Action>;
   struct Page {
     std::array<int, kPerPage> cells{};
@@ -38,7 +41,7 @@ class FakeKernel {
   };
   struct Pending {
     Change change;
-    Extent cells;  // where the engine will put them
+    Extent cells;  // the cells that will really change; for an append, those at the file's true end
     int value = 0;
   };
 
@@ -49,7 +52,7 @@ class FakeKernel {
   void BeginEvent();
   std::string Check() const;
 
-  // The kernel.
+  // These simulate the kernel.
   void Read(uint64_t page);
   void Store(uint64_t cell);
   void WriteBack(uint64_t page);
@@ -57,9 +60,9 @@ class FakeKernel {
   void ZeroInPage(uint64_t from, uint64_t to);
   bool Send();
   bool TakeAnswer();
-  // Another mount.
+  // Simulates another mount that rewrites the file.
   void ChangeElsewhere();
-  // The mount.
+  // These simulate the mount that is under test.
   void BeginChange();
   void AddSteps(Thread* thread, bool before);
   bool RunStep(Step step);
@@ -71,16 +74,17 @@ class FakeKernel {
   std::list<Thread> threads_;
   int values_ = 0;
 
-  Cells expected_{}, stored_{};  // by what programs were told, and in the engine
+  // The file's content as programs must see it (`expected_`), and as the file system really stores it (`stored_`).
+  Cells expected_{}, stored_{};
   uint64_t expected_size_ = 0, stored_size_ = 0;
   std::optional<Pending> pending_;
 
   std::map<uint64_t, Page> pages_;
-  std::set<uint64_t> reading_, writing_back_;  // pages whose request is unanswered
+  std::set<uint64_t> reading_, writing_back_;  // pages with an unanswered read or writeback request
   uint64_t size_ = 0;
-  int queued_ = 0;         // write-backs that the mount has not read
-  bool size_told_ = true;  // the kernel has the true size, or a store that brings it
-  bool may_zero_ = false;  // a thread that was given a smaller size has yet to run
+  int queued_ = 0;         // number of writeback requests that the mount has not yet read from the kernel
+  bool size_told_ = true;  // the kernel has the file's true size, or a notification with it is on its way
+  bool may_zero_ = false;  // a thread got a reply with a smaller file size, and has yet to zero the page beyond it
   bool truncating_ = false;
 
   KernelFile file_{InodeId(7)};

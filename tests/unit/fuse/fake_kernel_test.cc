@@ -1,4 +1,5 @@
-// Random orders of reads, stores, write-backs and changes, against a model of the kernel.
+// Runs reads, writes through mappings, writebacks and other file changes in random order against a model of the
+// kernel's page cache, to check that programs never see wrong bytes.
 #include "tests/unit/fuse/fake_kernel.h"
 
 #include <gtest/gtest.h>
@@ -8,7 +9,7 @@
 namespace shoal::fuse {
 namespace {
 
-// The first fault in so many histories, or "".
+// Runs `histories` random simulations with consecutive seeds. Returns the first fault found, or "".
 std::string Search(uint64_t first_seed, uint64_t histories, std::optional<Step> omitted) {
   constexpr int kEvents = 120;
   for (uint64_t seed = first_seed; seed < first_seed + histories; ++seed) {
@@ -21,7 +22,8 @@ std::string Search(uint64_t first_seed, uint64_t histories, std::optional<Step> 
 
 TEST(FakeKernel, NoOrderOfEventsShowsWrongBytes) { EXPECT_EQ(Search(test::TestSeed() << 16, 5000, std::nullopt), ""); }
 
-// Step::kAwaitProbe only helps a probe to end, which the model does not have.
+// Leaving out any one of the mount's cache-maintenance steps must cause a fault. The exception is Step::kAwaitProbe: it
+// protects lookups by which the mount sets the kernel's attributes, and the model has no such lookups.
 TEST(FakeKernel, EachStepIsNeeded) {
   for (const Step step : kStepOrder) {
     if (step == Step::kAwaitProbe) continue;

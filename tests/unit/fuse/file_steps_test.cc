@@ -1,4 +1,5 @@
-// The steps that each kind of change needs, by the file's state and the kernel. fake_kernel_test.cc shows why.
+// Tests which steps, such as page invalidations, the mount runs around each kind of file change, depending on the
+// file's state and the kernel version. fake_kernel_test.cc shows why the steps are needed.
 #include "fuse/kernel/file_steps.h"
 
 #include <gtest/gtest.h>
@@ -20,7 +21,7 @@ KernelFile Plain() {
   return file;
 }
 
-// The kernel has pages 2 to 9.
+// Returns an open file whose pages 2 to 9 are in the kernel's cache, after `more` has adjusted its state.
 KernelFile With(void (*more)(KernelFile&) = [](KernelFile&) {}) {
   KernelFile file = Plain();
   file.pages.used = true;
@@ -98,7 +99,7 @@ TEST(FileSteps, AMisplacedAppendIsDroppedAndTheSizeRaised) {
   EXPECT_TRUE(After(Plain(), Succeeded(append, 50), kLinux7) == Steps({kRaise}));
 }
 
-// How many of the direct writes to these pages wait for a drop.
+// Simulates `writes` direct writes to `page`, and returns how many of them had to wait for a page invalidation.
 int CountDrops(KernelFile& file, int writes, uint64_t page, bool extends) {
   int drops = 0;
   for (int i = 0; i < writes; ++i) {

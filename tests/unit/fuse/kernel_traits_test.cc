@@ -1,4 +1,4 @@
-// What each version of Linux may cache.
+// Tests which cache features and defects the mount infers from the kernel's FUSE protocol version and flags.
 #include "fuse/kernel/kernel_traits.h"
 
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-// A packet socket stands in for /dev/fuse.
+// Tests the notifications that a mount sends to the kernel. A packet socket stands in for /dev/fuse.
 #include "fuse/kernel/notifier.h"
 
 #include <gtest/gtest.h>
@@ -35,7 +35,8 @@ class NotifierTest : public testing::Test {
   void SendAndAwait(F send) {
     RunOn(loop_, notifier_->Await(OnLoop(send)));
   }
-  // The body of the next notification, which has been sent already.
+  // Reads the next notification, checks that its type is `code`, and returns its body. Does not wait, so the
+  // notification must have been sent already.
   std::string Next(int code) {
     char packet[256] = {};
     const ssize_t size = recv(kernel_.get(), packet, sizeof packet, MSG_DONTWAIT);

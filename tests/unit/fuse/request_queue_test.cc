@@ -1,4 +1,5 @@
-// A packet socket stands in for /dev/fuse. The device has no connection, so the limit is the least that a mount has.
+// Tests how a mount waits until it has read all requests that the kernel has queued. A packet socket stands in for
+// /dev/fuse. There is no real FUSE connection, so the kernel's max_background is assumed to be the minimum, 128.
 #include "fuse/kernel/request_queue.h"
 
 #include <gtest/gtest.h>
@@ -28,7 +29,8 @@ class RequestQueueTest : public testing::Test {
   std::future<bool> BeginDrain() {
     return std::async(std::launch::async, [this] { return RunOn(loop_, queue_.Drain(7, "none", 1h)); });
   }
-  // Waits for the next marker. The mount reads and answers so many writes before it.
+  // Waits until the mount sends its next marker, a notification that comes back through the kernel's request queue.
+  // Then simulates `writes` write requests that are read and answered before the marker returns.
   void PassMarker(int writes) {
     struct {
       fuse_out_header header;

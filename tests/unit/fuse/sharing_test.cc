@@ -1,4 +1,4 @@
-// How mounts of one machine find the process that serves them all. Any descriptor stands for that of /dev/fuse.
+// Tests how the mounts on one machine find the process that serves them all. A pipe stands in for /dev/fuse.
 #include "fuse/mounting/sharing.h"
 
 #include <gtest/gtest.h>
@@ -29,7 +29,7 @@ TEST_F(SharingTest, OneHasTheNameAndTheOthersGetItsDescriptor) {
   Sharing first(loop_, name_), second(loop_, name_), third(loop_, name_);
   ASSERT_TRUE(Find(first));
   Result<Descriptor> got;
-  std::thread asking([&] { got = Find(second); });  // the first is not ready yet
+  std::thread asking([&] { got = Find(second); });  // may ask before `first` offers its descriptor, and must then wait
   int given = 0;
   loop_.Sync([&] { first.Offer(ends[0], {"0:51", true}, [&] { ++given; }); });
   asking.join();

@@ -1,4 +1,4 @@
-// A ledger for tests.
+// Test helpers for the Ledger, the shared memory in which a mount records what it has told the kernel.
 #pragma once
 
 #include <sys/mman.h>
@@ -10,7 +10,7 @@ namespace shoal::fuse {
 
 inline Descriptor NewMemory() { return Descriptor(memfd_create("test", MFD_CLOEXEC)); }
 
-// What a successor would find if the process died now.
+// Returns a copy of `ledger`, as the mount's next process would find it if this one died now.
 inline std::unique_ptr<Ledger> LeftBy(const Ledger& ledger) {
   Descriptor copy = NewMemory();
   for (off_t offset = 0; sendfile(copy.get(), ledger.fd(), &offset, 1 << 20) > 0;) {

@@ -6,7 +6,8 @@
 namespace shoal::fuse {
 namespace {
 
-// Other versions connect by these bytes, and their number.
+// The length of an abstract socket address is part of its name, so padding would keep other Shoal versions from
+// connecting.
 TEST(UnixSocket, AnAbstractNameHasNoPadding) {
   const std::string name = "shoal-test/" + std::to_string(getpid());
   const Descriptor listener = ListenUnix("@" + name, SOCK_STREAM);

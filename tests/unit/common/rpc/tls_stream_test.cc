@@ -1,4 +1,5 @@
-// The bytes of an encrypted connection: whole after every way of cutting them, and never taken when they were changed.
+// Tests that an encrypted connection delivers its bytes intact however they are split up, and delivers no record that
+// was altered on the way.
 #include <gtest/gtest.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -40,7 +41,7 @@ size_t UpTo(size_t most) {
   return random() % (random() % 2 ? most : 300) + 1;
 }
 
-// What comes out of these bytes, which arrive and are read in pieces of all sizes.
+// Feeds the encrypted bytes `wire` to `reader`, and returns the plaintext. Both feeding and reading use random sizes.
 Result<std::string> OpenAll(TlsStream& reader, std::string_view wire) {
   std::string all, part(100'000, '\0');
   for (;;) {
@@ -55,7 +56,7 @@ Result<std::string> OpenAll(TlsStream& reader, std::string_view wire) {
   }
 }
 
-// The sanitizers have locks of their own that don't survive a fork.
+// Skipped under the sanitizers, whose own locks can stay locked in the child of a fork.
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
 TEST(TlsStream, AChildConnectsWhateverOtherThreadsDidAtTheFork) {
   const auto connect = [] { Ends(1).Seal({std::string(50'000, 'x')}); };
@@ -80,7 +81,7 @@ TEST(TlsStream, AChildConnectsWhateverOtherThreadsDidAtTheFork) {
 #endif
 
 TEST(TlsStream, PiecesOfAllSizesArrive) {
-  Ends ends(3);  // new keys all the time
+  Ends ends(3);  // the writer changes its key after every three records
   std::string sent(3 << 20, '\0'), wire;
   for (char& c : sent) c = static_cast<char>(UpTo(256));
   for (std::string_view left = sent; !left.empty();) {
