@@ -1,4 +1,4 @@
-// What follows from the records that a transaction changes.
+// Tests that watchers and the file system's totals follow the records that a transaction changes.
 #include "metaserver/txn/applier.h"
 
 #include <optional>
@@ -12,7 +12,7 @@ namespace {
 
 class ApplierTest : public ::testing::Test, public RecordWatcher {
  protected:
-  // Of one inode, before and after. None: there is no record.
+  // An inode's size before and after a change; nullopt if its record does not exist at that point.
   using Sizes = std::pair<std::optional<uint64_t>, std::optional<uint64_t>>;
 
   void SetUp() override {
@@ -39,7 +39,7 @@ class ApplierTest : public ::testing::Test, public RecordWatcher {
 
 TEST_F(ApplierTest, AWatcherSeesOldAndNewRecords) {
   const uint64_t file = fs.Create(kRoot, "file")->inode();
-  h.DropCache();  // attempts that are abandoned do not count
+  h.DropCache();  // a cache miss makes the next operation start over; the watcher must see it only once
   ASSERT_TRUE(fs.Truncate(file, 100));
   ASSERT_TRUE(fs.Truncate(file, 30));
   EXPECT_EQ(TotalsNow().file_bytes, 30);
@@ -70,7 +70,7 @@ TEST_F(ApplierTest, WhatIsDeletedUnreadIsReadFirst) {
   }));
   EXPECT_EQ(TotalsNow().chunks, 1);
   h.DropCache();
-  for (int round = 0; round < 2; ++round) {  // in the second they are gone already
+  for (int round = 0; round < 2; ++round) {  // the second round deletes records that no longer exist
     ASSERT_TRUE(h.Execute([&](View& view) -> Status {
       view.Delete(InodeKey(file));
       view.Delete(ChunkKey(chunk));

@@ -1,4 +1,5 @@
-// What a crowd of clients costs the namespace thread, and that none of it is left behind.
+// Tests that hundreds or thousands of clients cost the metaserver's event loop only bounded work, and that their
+// leases and sessions are cleaned up.
 #include <random>
 #include <thread>
 
@@ -13,12 +14,13 @@
 namespace shoal::meta {
 namespace {
 
-// Requests that the metaserver has sent to clients.
+// Counts the requests that the metaserver sends to clients per iteration (round) of its event loop.
 struct Traffic {
   size_t in_this_round = 0, most_in_a_round = 0;
 };
 
-// A client that agrees to everything at once, unless it is frozen.
+// A fake client connection that answers each request from the metaserver with success at once or, if frozen, when it is
+// thawed.
 class PlayedClient : public Connection {
  public:
   PlayedClient(EventLoop& loop, Traffic& traffic) : loop_(loop), traffic_(traffic) {}
@@ -89,7 +91,7 @@ class CrowdsTest : public ::testing::Test {
  protected:
   CrowdsTest() { h_.options.session_timeout = 600s; }
   ~CrowdsTest() override {
-    if (IsSkipped()) return;  // before it has started the metaserver
+    if (IsSkipped()) return;  // a skipped test has not started the metaserver
     h_.loop().Sync([this] {
       for (const auto& client : clients_) client->Thaw();
     });
@@ -112,7 +114,7 @@ class CrowdsTest : public ::testing::Test {
       for (const auto& client : clients_) h_.parts().sessions.Find(SessionId(client->session))->connection = client;
     });
   }
-  // The clients from `first` on, and before `end`, all at once.
+  // Makes the clients with indices in [first, end) acquire a lease on `inode` concurrently.
   void Acquire(size_t first, size_t end, uint64_t inode, bool exclusive) {
     std::vector<std::string> requests;
     for (size_t i = first; i < end; ++i) {
@@ -230,7 +232,9 @@ TEST_F(CrowdsTest, ASnapshotAsksOneThatBeginsToWriteMeanwhile) {
   h_.loop().Sync([this] { clients_[0]->Thaw(); });
   taking.join();
   for (size_t i = 0; i < 3; ++i) EXPECT_GT(OnLoop([&] { return clients_[i]->calls[pb::PAUSE_WRITES]; }), 0) << i;
-  const bool all_are_asked = TestCap(2) == 1;  // after so many missed instants
+  // With SHOAL_TEST_CAPS=1, a single snapshot attempt that a new writer spoils makes the metaserver ask all clients to
+  // pause.
+  const bool all_are_asked = TestCap(2) == 1;
   EXPECT_EQ(ClientsThatGot(pb::PAUSE_WRITES), all_are_asked ? 4u : 3u);
 }
 
@@ -255,7 +259,8 @@ TEST_F(CrowdsTest, ManyWritersArePausedInSlices) {
   EXPECT_LT(OnLoop([this] { return traffic_.most_in_a_round; }), kClients);
 }
 
-// One after the other, each `pause` after the last. Counts those that have kept session and leases.
+// Resumes the sessions one by one, waiting `pause` between them. Returns how many were resumed with their leases
+// intact.
 Task<size_t> ResumeSlowly(Driver* driver, std::vector<uint64_t> sessions, Duration pause) {
   size_t whole = 0;
   for (size_t i = 0; i < sessions.size(); ++i) {
@@ -284,7 +289,7 @@ TEST_F(CrowdsTest, ARestartWaitsWhileClientsKeepArriving) {
 
 Task<size_t> StallAndResume(Driver* driver, std::vector<uint64_t> sessions, Duration stall) {
   std::this_thread::sleep_for(stall);
-  co_await driver->loop().Sleep(1ms);  // the timers that are overdue come first
+  co_await driver->loop().Sleep(1ms);  // lets the timers that expired during the stall fire first
   co_return co_await ResumeSlowly(driver, std::move(sessions), 1ms);
 }
 

@@ -1,4 +1,4 @@
-// Cursors and the pass over chunks, on a real LevelDB.
+// Tests the database cursors and ChunkPass, the scan of all chunk records, on a real LevelDB.
 #include "metaserver/db/cursor.h"
 
 #include <gtest/gtest.h>
@@ -14,7 +14,7 @@
 namespace shoal::meta {
 namespace {
 
-// Chunks 1 to 5, each with its number as its version, between records of other kinds.
+// Sets up a database with chunk records 1 to 5, each with its id as its version, between two records of other kinds.
 class CursorTest : public testing::Test {
  protected:
   using Numbers = std::vector<uint64_t>;
@@ -37,7 +37,7 @@ class CursorTest : public testing::Test {
     chunk.set_version(id);
     Put(At(id).view(), chunk.SerializeAsString());
   }
-  // Flips a byte in the block of a table that has this text.
+  // Corrupts the LevelDB block that contains `text` by overwriting one byte, and reopens the database.
   void DamageBlockWith(const std::string& text) {
     db()->CompactRange(nullptr, nullptr);
     state_.reset();
@@ -192,7 +192,8 @@ TEST_F(CursorTest, APassThatSkipsARecordVisitsTheOthersAndFails) {
 }
 
 TEST_F(CursorTest, GoesOnBehindADamagedBlockAndFails) {
-  Put(At(0).view(), std::string(5000, 'y'));  // ends the first block
+  // Large enough to end the table's first block, so chunks 1 to 5 are in the next.
+  Put(At(0).view(), std::string(5000, 'y'));
   DamageBlockWith(std::string(1000, 'y'));
   Cursor cursor({db()}, KeyKind::kChunk);
   EXPECT_EQ(Rest(cursor), (Numbers{1, 2, 3, 4, 5}));

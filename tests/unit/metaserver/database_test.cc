@@ -1,4 +1,4 @@
-// The metadata's own files: missing, damaged, unreadable.
+// Tests the metaserver's LevelDB database: missing, damaged and unreadable files, and the timing of compactions.
 #include "metaserver/db/database.h"
 
 #include <gtest/gtest.h>
@@ -29,7 +29,7 @@ constexpr int kRecords = 2000;
 
 std::string KeyOf(int i) { return "record" + std::to_string(100000 + i); }
 
-// Several tables and a log.
+// Writes kRecords records and compacts them into tables. Then writes the record "last", which stays in LevelDB's log.
 void Fill(Database& database) {
   for (int i = 0; i < kRecords; ++i) {
     ASSERT_TRUE(database.db()->Put({}, KeyOf(i), std::string(200, static_cast<char>('a' + i % 26))).ok());
@@ -60,7 +60,8 @@ class DatabaseTest : public ::testing::Test {
   size_t Files() const {
     return static_cast<size_t>(std::distance(fs::directory_iterator(Db()), fs::directory_iterator()));
   }
-  // What opening says; "": it is opened, and it is the state of before.
+  // Opens the database. Returns "" if that works and it belongs to the same cluster as in SetUp, or else a message
+  // about the problem.
   std::string Open() {
     auto database = Database::Open(options_);
     if (!database) return database.error().message;
@@ -68,7 +69,8 @@ class DatabaseTest : public ::testing::Test {
     EXPECT_TRUE((*database)->db()->Get(Verified(), "last", &value).ok());
     return (*database)->cluster().uuid() == cluster_ ? "" : "it is another file system";
   }
-  // Takes a file away: that is said, and nothing is touched; with the file everything is there again.
+  // Moves the file `path` away, and expects opening to fail without adding or deleting files. The error must contain
+  // `named` and suggest the command `next`. Once the file is back, opening must work.
   void ExpectNamed(const std::string& path, const std::string& named, const std::string& next) {
     fs::rename(path, top_.path() + "/away");
     const size_t left = Files();
@@ -120,7 +122,7 @@ TEST_F(DatabaseTest, WithoutItsDbADirectoryGetsNoNewFileSystem) {
   EXPECT_EQ(Open(), "");
 }
 
-// A mapped file ends the process where a sector can't be read.
+// LevelDB must not mmap its tables, because an unreadable sector of a mapped file would kill the process with SIGBUS.
 TEST_F(DatabaseTest, TablesAreNotMapped) {
   auto database = Database::Open(options_);
   ASSERT_TRUE(database);
@@ -147,7 +149,8 @@ TEST_F(DatabaseTest, AFlippedBitIsNoRecord) {
   EXPECT_LT(damaged, 40);
 }
 
-// Opening a table again costs as much as ten reads.
+// Reopening a table costs about as much as ten reads, so a quarter of the process's descriptor limit is used to keep
+// tables open.
 TEST(DatabaseDiskTest, AsManyTablesStayOpenAsDescriptorsAllow) {
   auto count = [] {
     const rlimit few{400, 400};
@@ -156,7 +159,7 @@ TEST(DatabaseDiskTest, AsManyTablesStayOpenAsDescriptorsAllow) {
   EXPECT_EXIT(count(), testing::ExitedWithCode(100), "");
 }
 
-// The property "leveldb.sstables".
+// Returns LevelDB's list of its tables by level, which changes with each compaction.
 std::string TablesOf(Database& database) {
   std::string tables;
   EXPECT_TRUE(database.db()->GetProperty("leveldb.sstables", &tables));
@@ -165,7 +168,9 @@ std::string TablesOf(Database& database) {
 
 class CompactionGateTest : public DatabaseTest {
  protected:
-  // A new table spans all records and has none of them, so each read looks into it in vain.
+  // Provokes a read-triggered compaction, which the metaserver delays by `pause`. To do so, adds a table whose key
+  // range spans all records but which contains none of them, and reads each record, so that each read searches that
+  // table in vain.
   void ReadPastATable(std::chrono::milliseconds pause) {
     database_ = *Database::Open(options_);
     for (const char* key : {"recor", "records"}) ASSERT_TRUE(database_->db()->Put({}, key, "").ok());
@@ -192,7 +197,8 @@ TEST_F(CompactionGateTest, ItWaitsUntilThenAndKeepsNoDatabaseFromClosing) {
   EXPECT_EQ(Open(), "");
 }
 
-// LevelDB stops writers while a memory table waits, and at twelve tables in its first level.
+// LevelDB blocks writers while a full memtable waits to be flushed, and when level 0 has twelve tables. So the hour's
+// delay of read-triggered compactions must not hold up the work that writes need.
 TEST_F(CompactionGateTest, WritesNeverWaitForIt) {
   ReadPastATable(1h);
   std::string value;
@@ -205,7 +211,7 @@ TEST_F(CompactionGateTest, WritesNeverWaitForIt) {
 TEST_F(DatabaseTest, AWriteThatWaitsForACompactionIsCounted) {
   Metrics metrics;
   const auto database = *Database::Open(options_);
-  database->log()->Wrote();  // SetUp's writes
+  database->log()->Wrote();  // discards any stall that was noted before this test's writes
   database->log()->ReportTo(metrics);
   const Histogram& stalls = metrics.histogram("shoal_metaserver_db_stall_seconds", "");
   const std::string memory_table(options_.write_buffer_bytes, 'x');

@@ -1,4 +1,5 @@
-// Features of the metadata, with a made-up one: its first use, what keeps it, and who refuses it.
+// Tests the feature flags of the metadata format with an invented feature: how its first use is recorded, that the flag
+// survives crashes and restores, and that versions without the feature refuse the metadata.
 #include "metaserver/txn/features.h"
 
 #include <leveldb/db.h>
@@ -37,7 +38,7 @@ template <typename T>
   return ::testing::AssertionFailure() << ToString(error);
 }
 
-// A primary of which only its standby's version is asked.
+// A stub primary that only reports one standby, which speaks the given protocol version.
 class OneStandby : public Primacy {
  public:
   explicit OneStandby(uint32_t protocol) : protocol_(protocol) {}
@@ -72,7 +73,7 @@ class FeaturesTest : public ::testing::Test {
     h.Start();
   }
   void TearDown() override { LackFeature(); }
-  // From here on this is a program without it.
+  // Stops the metaserver, and makes this process behave like a version that lacks the invented feature.
   void LackFeature() {
     h.Stop();
     KnownFeatures().erase(kMadeUp);
@@ -86,7 +87,7 @@ class FeaturesTest : public ::testing::Test {
     CHECK(database.has_value());
     return std::move(*database);
   }
-  // "3 made-up"
+  // Returns the stored format number followed by the names of the features in use, as in "3 made-up".
   std::string Stored() {
     const pb::ClusterRecord cluster = Open()->cluster();
     std::string text = std::to_string(cluster.format());
@@ -112,7 +113,8 @@ class FeaturesTest : public ::testing::Test {
     member.set_incarnation(1);
     ASSERT_TRUE(standby::SaveMember(RealFiles(), h.options.data_dir, member));
   }
-  // As a standby: replays the first use, and gives the protocol that it then asks of the others.
+  // Acts as a standby that applies the log entry with the feature's first use. Returns the lowest protocol version that
+  // the standby then requires of other metaservers.
   Result<uint32_t> ReplayFirstUse() {
     pb::ClusterRecord cluster = Open()->cluster();
     MetadataFormat{.has_standbys = true, .features = {kMadeUp}}.WriteTo(&cluster);
@@ -214,7 +216,8 @@ TEST_F(FeaturesTest, AProgramWithoutItRefusesByName) {
     ASSERT_TRUE(state);
     CheckProgress progress;
     EXPECT_TRUE(RefusesFeature(CheckState((*state)->db(), nullptr, out.path(), progress)));
-    // A table without the first records, which can be damaged without harm to those.
+    // Reopening turns this write into a table of its own. That table can be damaged below while the record that lists
+    // the features stays readable.
     ASSERT_TRUE((*state)->db()->Put({}, "\xfe", "last").ok());
   }
   ASSERT_TRUE(StateDb::Open(db, StateDb::Mode::kExisting));

@@ -1,5 +1,6 @@
-// Every number in a request that a client key may send is declared to be an inode or its session (txn/fields.h), or is
-// classified here or in request_fields.h.
+// Checks that no inode number escapes the access check for restricted client keys. Each integer field of a request that
+// such a client may send must be declared as an inode or session in metaserver/txn/fields.h, or be listed here or in
+// request_fields.h.
 #include "metaserver/txn/fields.h"
 
 #include "common/rpc/methods.h"
@@ -9,26 +10,30 @@
 namespace shoal::meta {
 namespace {
 
-// Inodes that the driver does not check, by their path in the request.
+// The inode fields that the metaserver's generic access check skips, by their path in the request, each with the reason
+// why that is safe.
 const std::set<std::string> kUncheckedInodes = {
-    "AcquireLeaseRequest.alone",       // counts only where the session holds a lease already
-    "CloneRangeRequest.source",        // checked in its snapshot (CheckWay)
-    "GetAreasRequest.after",           // only a place in a list
-    "StatFsRequest.inode",             // tells only sums, as statfs(2) does
-    "KeepAliveRequest.released",       // ends the session's own opens
-    "ReleaseRequest.inodes",           // the same
-    "ReleaseRequest.written",          // ends the session's own writing
-    "OpenSessionRequest.open_inodes",  // keeps a removed file, and permits nothing (Session::permitted)
-    "OpenSessionRequest.shared",       // a lease permits nothing; others wait for it at most the session timeout
-    "OpenSessionRequest.exclusive",    // the same
-    "OpenSessionRequest.locks.inode",  // checked one by one (CheckLock)
-    "RenameRequest.replaced",          // only compared with what the new name is
-    "ReturnLocksRequest.file",         // ignored unless the session keeps its locks, for which SET_LOCK was checked
-    "ReturnLocksRequest.locks.inode",  // ignored unless it is that file
-    "SetAttrRequest.atimes.inode",     // checked one by one (LazyAtimes)
+    "AcquireLeaseRequest.alone",  // has an effect only on inodes on which the session already holds a lease
+    "CloneRangeRequest.source",   // the operation checks access itself, in the source's snapshot (CheckWay)
+    "GetAreasRequest.after",      // only a position from which to continue a listing
+    "StatFsRequest.inode",        // reveals only totals, as statfs(2) does
+    "KeepAliveRequest.released",  // only closes files that the session itself has open
+    "ReleaseRequest.inodes",      // only closes files that the session itself has open
+    "ReleaseRequest.written",     // only ends the session's own write access
+    // Keeps a removed file from being freed, but grants no access (Session::permitted).
+    "OpenSessionRequest.open_inodes",
+    "OpenSessionRequest.shared",       // a lease grants no access, and delays others by at most the session timeout
+    "OpenSessionRequest.exclusive",    // an exclusive lease grants no access either
+    "OpenSessionRequest.locks.inode",  // the operation checks each lock itself (CheckLock)
+    "RenameRequest.replaced",          // only compared with the inode that has the new name
+    // Ignored unless the file's locks are delegated to the session, which requires a checked SET_LOCK.
+    "ReturnLocksRequest.file",
+    "ReturnLocksRequest.locks.inode",  // ignored unless it equals ReturnLocksRequest.file
+    "SetAttrRequest.atimes.inode",     // the operation checks each inode itself (LazyAtimes)
 };
 
-// Whether the driver finds a number that is put there in an empty request.
+// Returns whether the field at `path` is declared as an inode or as the session. To find out, sets only that field, and
+// checks whether the call then reports its value as one of those.
 bool IsDeclared(Call& call, const FieldPath& path) {
   constexpr uint64_t kNumber = 4711;
   const Field* last = path.back();
@@ -48,7 +53,7 @@ TEST(FieldsTest, EveryNumberOfAClientsRequestIsClassified) {
     const auto method = static_cast<pb::Method>(number);
     if (!IsForClientKeys(method)) continue;
     const std::unique_ptr<Call> call = h.parts().driver.NewCall(method);
-    if (!call) continue;  // of the handshake, or a chunkserver's
+    if (!call) continue;  // the method is part of the handshake, or is served by chunkservers
     std::vector<FieldPath> paths;
     FindIntegers(*RequestOf(*call).GetDescriptor(), {}, &paths);
     for (const FieldPath& path : paths) {

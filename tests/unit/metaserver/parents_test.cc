@@ -1,4 +1,4 @@
-// In which directories files know that they have names.
+// Tests that a file's inode record lists the directories in which the file has names.
 #include "metaserver/namespace/parents.h"
 
 #include <linux/fs.h>
@@ -46,7 +46,8 @@ TEST(Parents, AreRightWhateverHappensToNames) {
     }
   }
   EXPECT_GT(done, 100);
-  // Many names are too many, and then it stays unknown.
+  // A file with more than kMostParents names loses its list of parent directories, and does not regain it when a name
+  // is removed.
   const uint64_t popular = root.Create(kRoot, "popular")->inode();
   for (int i = 1; i < kMostParents; ++i) ASSERT_TRUE(root.Link(popular, directories[1], "p" + std::to_string(i)));
   EXPECT_EQ(RecordOf(h, popular).parent(), kRoot);
@@ -73,7 +74,8 @@ TEST(Parents, OfOldFilesAreFound) {
   for (int i = 0; i < 300; ++i) files.push_back(root.Create(directory, "f" + std::to_string(i))->inode());
   const uint64_t twice = files.back();
   ASSERT_TRUE(root.Link(twice, kRoot, "again"));
-  ASSERT_TRUE(h.Execute([&](View& view) -> Status {  // as an earlier version has left them
+  // Erase the lists of parent directories, as in metadata written by an older version.
+  ASSERT_TRUE(h.Execute([&](View& view) -> Status {
     for (uint64_t file : files) {
       TRY(view.GetInode(InodeId(file)));
       view.MutableInode(InodeId(file))->clear_parent();

@@ -1,4 +1,4 @@
-// The numbers in the requests of clients, found by reflection.
+// Test helpers that find and set the integer fields of client requests through protobuf reflection.
 #pragma once
 
 #include <google/protobuf/descriptor.h>
@@ -16,7 +16,8 @@ namespace shoal::meta {
 using Field = google::protobuf::FieldDescriptor;
 using FieldPath = std::vector<const Field*>;
 
-// Numbers that are not inodes, by message.
+// The integer fields that need no access check as inode numbers: for each message type, the field names, separated by
+// spaces.
 inline const std::map<std::string, std::string> kNoInodes = {
     {"Atime", "atime_ns"},
     {"BlameRequest", "from to"},
@@ -25,7 +26,8 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"ChangesPlace", "holder key"},
     {"CloneRangeRequest", "source_snapshot source_index index length"},
     {"CommitWriteRequest", "end mtime_ns written_indices chunk_ids expected_change expected_foreign_change editors"},
-    {"CreateRequest", "mode open_flags umask spare_chunk"},  // a spare counts only if the session writes it
+    // `spare_chunk` is used only if the session may write that chunk.
+    {"CreateRequest", "mode open_flags umask spare_chunk"},
     {"CreateSnapshotRequest", "token timeout_ms"},
     {"DeleteSnapshotRequest", "number"},
     {"EmptyTrashRequest", "before_ns"},
@@ -49,7 +51,8 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"MknodRequest", "mode rdev umask"},
     {"Opening", "slot sequence"},
     {"OpenRequest", "flags"},
-    {"OpenSessionRequest", "seen_txn durable_txn kept_txn generation running"},  // those count only if they are open
+    // `running` has inodes, but they are ignored unless the session has them open.
+    {"OpenSessionRequest", "seen_txn durable_txn kept_txn generation running"},
     {"OwnerLimits", "max_bytes max_files"},
     {"ReadDirRequest", "cookie max_entries max_bytes"},
     {"ReadFeedRequest", "since_ns user wait_ms"},
@@ -65,7 +68,8 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"SetXattrRequest", "flags change"},
     {"SnapshotRetention", "daily weekly monthly"},
     {"SnapshotSchedule", "every_ns keep_ns"},
-    {"TrashId", "area removed_ns inode snapshot"},  // a key; the way to its directory is checked
+    // These only identify a trash entry; access to the entry's directory is checked.
+    {"TrashId", "area removed_ns inode snapshot"},
     {"TreePlace", "cookie"},
     {"UnlinkRequest", "change"},
     {"Unreachable", "reason"},
@@ -82,7 +86,8 @@ inline void FindIntegers(const google::protobuf::Descriptor& message, const Fiel
                          std::vector<FieldPath>* found) {
   for (int i = 0; i < message.field_count(); ++i) {
     const Field* field = message.field(i);
-    if (std::ranges::count(above, field) > 0) continue;  // a message that contains itself
+    // Avoids endless recursion in a message type that contains itself.
+    if (std::ranges::count(above, field) > 0) continue;
     FieldPath path = above;
     path.push_back(field);
     if (IsInteger(*field)) found->push_back(path);

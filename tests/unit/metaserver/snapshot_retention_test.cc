@@ -1,4 +1,5 @@
-// Which scheduled snapshots are kept: three years of a schedule beside a plain model that knows the true time.
+// Tests which scheduled snapshots are kept, by simulating years of a schedule and comparing with a simple model that
+// knows the true time.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -12,9 +13,9 @@
 namespace shoal::meta {
 namespace {
 
-// All times here are seconds.
+// All times in this file are in seconds, unless their name ends in _ns.
 constexpr int64_t kOneHour = 3600, kOneDay = 24 * kOneHour, kOneYear = 365 * kOneDay, kNsInSecond = 1'000'000'000;
-constexpr int64_t kFirstDay = 1'798'761'600;  // 2027-01-01; the three years include a leap day
+constexpr int64_t kFirstDay = 1'798'761'600;  // 2027-01-01 UTC, so the three simulated years include a leap day
 
 struct KeepRule {
   int64_t every, keep;
@@ -28,7 +29,8 @@ constexpr KeepRule kKeepRules[] = {{kOneHour, 2 * kOneDay, 30, 0, 12},
                                    {kOneDay, 3 * kOneDay, 0, 4, 6},
                                    {3 * kOneHour, 7 * kOneDay, 0, 0, 0}};
 
-// A schedule at work, as SnapshotSchedules and SnapshotMaker run it, and what the model would keep of its snapshots.
+// Simulates a snapshot schedule as SnapshotSchedules and SnapshotMaker run it, and also computes which snapshots a
+// simple model would keep.
 class PlayedSchedule {
  public:
   explicit PlayedSchedule(const KeepRule& rule) : rule_(rule) {
@@ -39,10 +41,10 @@ class PlayedSchedule {
     counts_.set_monthly(rule.monthly);
   }
 
-  int64_t now = kFirstDay + 1234;  // the true time, by which snapshots are also named here
+  int64_t now = kFirstDay + 1234;  // the true time; a snapshot's name is the true time at which it was taken
   int64_t clock_error = 0;
 
-  // Takes a snapshot if one is due, and waits until the next one is.
+  // Takes a snapshot if one is due, and advances the time to when the next one is due.
   void Step() {
     const int64_t clock = now + clock_error;
     if (taken_.empty() || taken_.back().created_ns / schedule_.every_ns() != clock / rule_.every) Take(clock);
@@ -52,7 +54,8 @@ class PlayedSchedule {
   std::set<int64_t> Kept() const { return {names_.begin(), names_.end()}; }
   bool HadRightClock(int64_t name) const { return !by_wrong_clock_.contains(name); }
 
-  // The model: the newest that fit into `keep`, and the first of each of the newest periods that have any.
+  // Returns the snapshots that must be kept even if the clock jumps: the newest `keep / every`, and the first of each
+  // of the most recent days, weeks and months that have a snapshot.
   std::set<int64_t> Promised() const {
     std::set<int64_t> kept;
     const auto keep_last = [&](const std::vector<int64_t>& names, int64_t count) {
@@ -64,7 +67,8 @@ class PlayedSchedule {
     keep_last(months_.firsts, rule_.monthly);
     return kept;
   }
-  // With a right clock, also all that are young enough.
+  // Returns the snapshots that must be kept if the clock is right: those of Promised(), and all that are at most `keep`
+  // older than the newest.
   std::set<int64_t> Modelled() const {
     std::set<int64_t> kept = Promised();
     kept.insert(std::ranges::lower_bound(all_, all_.back() - rule_.keep), all_.end());
@@ -109,8 +113,9 @@ class PlayedSchedule {
   Periods days_, weeks_, months_;
 };
 
-// About once a month for three years, there is an outage or the clock is set wrong. Then nothing happens for three
-// more.
+// Runs a schedule for three years with frequent outages and, if `jumps` is set, periods with a wrong clock. Checks that
+// no snapshot is deleted early. Without `jumps`, three undisturbed years follow, after which no extra snapshot may be
+// left.
 void PlayWithMishaps(const KeepRule& rule, uint64_t seed, bool jumps) {
   SCOPED_TRACE(testing::Message() << "every " << rule.every << " s, seed " << seed);
   std::mt19937_64 random(seed);
@@ -124,7 +129,8 @@ void PlayWithMishaps(const KeepRule& rule, uint64_t seed, bool jumps) {
       if (played.clock_error != 0) {
         played.clock_error = 0;
       } else if (jumps && random() % 2) {
-        const int64_t error = 2 * rule.every + up_to({kOneDay, 40 * kOneDay, 50 * kOneYear});  // less goes unnoticed
+        // The error exceeds two intervals, because the schedule does not detect smaller clock jumps.
+        const int64_t error = 2 * rule.every + up_to({kOneDay, 40 * kOneDay, 50 * kOneYear});
         played.clock_error = random() % 2 ? error : -error;
         ++wrong_spells;
       } else {
@@ -133,11 +139,13 @@ void PlayWithMishaps(const KeepRule& rule, uint64_t seed, bool jumps) {
       next = played.now + (played.clock_error ? up_to({kOneHour, 5 * kOneDay}) : up_to({60 * kOneDay}));
     }
     played.Step();
-    // Nobody can know which snapshot was the first of its day while the clock was wrong.
+    // Snapshots taken while the clock was wrong may be missing, since the schedule can't know which of them was the
+    // first of its day.
     const std::set<int64_t> kept = played.Kept();
     for (const int64_t name : jumps ? played.Promised() : played.Modelled())
       ASSERT_TRUE(kept.contains(name) || !played.HadRightClock(name)) << name << " is gone at " << played.now;
-    // A snapshot that is dated in the future stays until then.
+    // The number of snapshots must stay bounded. The bound grows with each period of wrong clock, because a snapshot
+    // that is dated in the future stays until that date.
     ASSERT_LE(kept.size(), 2 * rule.most() + 8 + wrong_spells * (rule.keep / rule.every + 2)) << "at " << played.now;
   }
   if (jumps) return;

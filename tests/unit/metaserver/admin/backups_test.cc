@@ -1,4 +1,4 @@
-// Backups that the metaserver makes by itself: whole or not there, and nothing of anybody else's is deleted.
+// Tests the metaserver's automatic backups: they can be restored, and their expiry deletes no other files.
 #include "metaserver/backup/backups.h"
 
 #include <fstream>
@@ -29,7 +29,8 @@ class BackupsTest : public ::testing::Test {
   bool IsMade() {
     return test::Eventually([&] { return State().newest_ns() > started_; });
   }
-  // A small backup, as a metaserver of before has left it; its name.
+  // Writes an empty automatic backup of the given age, as an earlier run of the metaserver would have left it. `change`
+  // may edit its header first. Returns the file's name.
   std::string Leave(int64_t age_seconds, const std::function<void(BackupHeader&)>& change = {}, std::string name = {}) {
     BackupHeader header{kCluster, 1, 1, 1, started_ - age_seconds * kSecond, 0, true};
     if (change) change(header);
@@ -54,12 +55,12 @@ class BackupsTest : public ::testing::Test {
 
 TEST_F(BackupsTest, TheOldestOfItsOwnGoAndNothingElse) {
   h.options.backup_keep = 2;
-  std::set<std::string> stay{
-      Leave(7200),
-      Leave(9000, [](auto& header) { header.automatic = false; }),  // somebody's own, whatever it is called
-      Leave(9001, [](auto& header) { header.cluster_uuid = "0123abcd-another"; }),
-      Leave(9002, {}, "before-the-upgrade"),  // was renamed
-      "notes.txt"};
+  std::set<std::string> stay{Leave(7200),
+                             // A manual backup, though named like an automatic one.
+                             Leave(9000, [](auto& header) { header.automatic = false; }),
+                             Leave(9001, [](auto& header) { header.cluster_uuid = "0123abcd-another"; }),
+                             Leave(9002, {}, "before-the-upgrade"),  // an automatic backup that somebody has renamed
+                             "notes.txt"};
   dir_.File("out/notes.txt", "do not delete");
   Leave(10800), Leave(14400);
   Leave(7201, {}, "shoal-0123abcd-20261221T000000Z.77.partial");
@@ -74,7 +75,6 @@ TEST_F(BackupsTest, TheOldestOfItsOwnGoAndNothingElse) {
 }
 
 TEST_F(BackupsTest, OneCanBeRestored) {
-  // The next is due an hour after the last one, also if the metaserver was started again meanwhile.
   h.options.backup_dir.clear();
   h.Start();
   EXPECT_EQ(State().directory(), "");
@@ -83,6 +83,7 @@ TEST_F(BackupsTest, OneCanBeRestored) {
   h.Restart();
   ASSERT_TRUE(IsMade());
   const std::string backup = State().newest();
+  // The next backup is due an hour after the last one, so a restart must not make another.
   h.Restart();
   ASSERT_TRUE(test::Eventually([&] { return State().backups() == 1; }));
   EXPECT_EQ(State().newest(), backup);
@@ -131,7 +132,7 @@ TEST_F(BackupsTest, ThoseOfALargeDatabaseAreDirectoriesThatExpireAndRestoreAlike
 
 TEST_F(BackupsTest, AFailureIsToldAndItTriesAgain) {
   std::filesystem::remove(out_);
-  h.options.backup_every = 12s;  // again after a second
+  h.options.backup_every = 12s;  // a failed backup is retried after a twelfth of this
   h.Start();
   ASSERT_TRUE(test::Eventually([&] { return State().failed_ns() != 0; }));
   EXPECT_NE(State().failure().find(out_ + " does not exist: create it"), std::string::npos) << State().failure();
@@ -140,12 +141,12 @@ TEST_F(BackupsTest, AFailureIsToldAndItTriesAgain) {
   ASSERT_TRUE(test::Eventually([&] { return State().failed_ns() == 0; }));
 }
 
-// The commands that errors print name a backup that is there.
+// If the metadata is damaged, the startup error must suggest a repair command that names an existing backup.
 TEST_F(BackupsTest, DamagedMetadataNamesTheNewestBackup) {
   h.Start();
   ASSERT_TRUE(IsMade());
   const std::string backup = State().newest();
-  h.Restart();  // what was in the log is in a table now
+  h.Restart();  // makes LevelDB turn its log into a table
   h.Stop();
   for (const auto& entry : std::filesystem::directory_iterator(h.options.data_dir + "/db")) {
     if (entry.path().extension() == ".ldb") std::filesystem::remove(entry.path());
@@ -157,7 +158,8 @@ TEST_F(BackupsTest, DamagedMetadataNamesTheNewestBackup) {
       << started.error().message;
 }
 
-// Some blocks are read when the database is opened, others only when the parts start.
+// Some blocks of the database are read when it is opened, others only when the metaserver's components start. Damage in
+// either kind must produce an error that names the data directory and the backup directory.
 TEST_F(BackupsTest, WhereverAStartMeetsDamageItNamesTheDirectoryAndTheBackup) {
   h.Start();
   Names root{h, 0};

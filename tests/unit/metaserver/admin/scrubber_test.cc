@@ -1,4 +1,4 @@
-// The metaserver's database is read again while it is served.
+// Tests the metadata scrubber, which rereads the metaserver's database in the background to find damage.
 #include <fstream>
 
 #include "common/proto/events.pb.h"
@@ -14,7 +14,7 @@ namespace stdfs = std::filesystem;
 
 class ScrubberTest : public ::testing::Test {
  protected:
-  // A database with a table of some blocks.
+  // Creates a database whose largest LevelDB table, `table`, has several blocks.
   void SetUp() override {
     h.options.scrub_rate = 1 << 30;
     h.options.scrub_every = 50ms;
@@ -46,7 +46,7 @@ TEST_F(ScrubberTest, DamageIsFoundAndRememberedAndForgottenWhenItIsGone) {
   EXPECT_NE(Look().damage(0).find(table), std::string::npos) << Look().damage(0);
   EXPECT_TRUE(test::Eventually(
       [&] { return h.metrics().Text().find("shoal_metaserver_metadata_damaged_files 1\n") != std::string::npos; }));
-  // After a restart it does not take another pass.
+  // After a restart, known damage must be reported again without waiting for the next scan of all tables.
   h.options.scrub_every = 1h;
   h.Restart();
   ASSERT_TRUE(test::Eventually([&] { return Look().damage_size() == 1; }));

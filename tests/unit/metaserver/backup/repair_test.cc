@@ -1,4 +1,5 @@
-// Damaged tables, and the way back that errors print: with a backup nothing is lost, or nothing is changed.
+// Tests the repair of damaged LevelDB tables from a backup: it must either recover every record, or fail and change
+// nothing.
 #include "metaserver/backup/repair.h"
 
 #include <fmt/format.h>
@@ -25,17 +26,19 @@ using Records = std::map<std::string, std::string>;
 
 class RepairTest : public ::testing::Test {
  protected:
-  // Names in tables, a backup, changes since, and the end.
+  // Creates files, some recorded in LevelDB's tables and some only in its log. Then makes a backup, renames a file
+  // after it, and stops the metaserver.
   void SetUp() override {
     h.options.scrub_rate = 1 << 30;
     h.Start();
     dir = fs.Mkdir(kRoot, "dir")->inode();
     Make("old", 800);
-    h.Restart();  // puts the log into a table
+    h.Restart();  // makes LevelDB turn its log into a table
     ASSERT_TRUE(test::Eventually([&] { return stdfs::exists(h.options.data_dir + "/check.scrub"); }));
     Make("log", 50);
     for (int i = 0; i < 800; i += 7) ASSERT_TRUE(fs.Unlink(dir, "old" + std::to_string(i)));
-    // LevelDB merges tables when it likes to; the backup shall be newer than all.
+    // A repair needs a backup that is newer than the damaged table, but LevelDB may write a new table at any time. So
+    // repeat until the backup is newer than all tables.
     for (int i = 0; i < 50; ++i) {
       backup = out.path() + "/backup" + std::to_string(i);
       ASSERT_TRUE(Backup(backup));
@@ -51,7 +54,7 @@ class RepairTest : public ::testing::Test {
   void Make(const std::string& prefix, int count) {
     for (int i = 0; i < count; ++i) ASSERT_TRUE(fs.Create(dir, prefix + std::to_string(i)));
   }
-  // As `shoal meta backup` does it.
+  // Writes a backup to `path` with the same requests as `shoal meta backup`.
   Status Backup(const std::string& path) {
     TRY_ASSIGN(auto copy, h.Call<pb::MetaBackupOpenResponse>(pb::META_BACKUP_OPEN, pb::MetaBackupOpenRequest()));
     BackupSource source{.time_ns = WallClock(), .newest_file = copy.newest_file()};
@@ -88,7 +91,7 @@ class RepairTest : public ::testing::Test {
 
   test::TempDir out;
   std::string backup;
-  std::vector<std::string> names;  // in `dir`
+  std::vector<std::string> names;  // the entries of `dir` when SetUp stopped the metaserver
   Harness h;
   Names fs{h};
   uint64_t dir = 0;
@@ -100,7 +103,8 @@ TEST_F(RepairTest, OfDamagedAndMissingTablesNothingIsLost) {
   ASSERT_TRUE(whole) << ToString(whole.error());
   EXPECT_EQ(whole->damaged, 0u);
   EXPECT_EQ(whole->moved_to, "");
-  // The state as it was before each round, and a backup that stays the same.
+  // Save the undamaged database and the scrubber's progress file, so that each round can start from them. All rounds
+  // use the same backup.
   const std::string good = out.path() + "/good";
   stdfs::copy(Db(), good, stdfs::copy_options::recursive);
   const std::string scrub = h.options.data_dir + "/check.scrub";
@@ -142,7 +146,7 @@ TEST_F(RepairTest, ClientsGoOnWithIt) {
 }
 
 TEST_F(RepairTest, ABackupThatIsTooOldChangesNothing) {
-  h.Start();  // what was changed since the backup is in a table now
+  h.Start();  // makes LevelDB put the changes since the backup into a new table
   h.Stop();
   const std::string table = Tables().back();
   test::FlipBit(table, 100);
@@ -156,12 +160,13 @@ TEST_F(RepairTest, ABackupThatIsTooOldChangesNothing) {
   }
 }
 
-// The tables of the repaired state have what was changed since, and must not look like those that the backup knew.
+// A repaired database contains changes made after the backup. Its tables must therefore count as newer than that
+// backup, so that a second repair from it is refused.
 TEST_F(RepairTest, ABackupOfBeforeARepairIsTooOldForTheNext) {
   std::string table = Tables().back();
   test::FlipBit(table, stdfs::file_size(table) / 2);
   ASSERT_TRUE(RunRepair());
-  h.Start();  // puts the log into a table
+  h.Start();  // makes LevelDB turn its log into a table
   h.Stop();
   ASSERT_FALSE(Tables().empty());
   table = Tables().front();
@@ -182,7 +187,8 @@ TEST(NewestFileTest, WhatIsWrittenLaterIsInFilesWithHigherNumbersAlsoAfterACrash
   write(StateDb::Mode::kNew, "a");
   const uint64_t newest = NewestFile(RealFiles(), db);
   EXPECT_GT(newest, 0u);
-  // As a crash leaves it when its memory table was full: another log was begun, which no manifest has counted.
+  // Simulate a crash just after LevelDB's memtable filled up: a new log file exists, but the manifest has not recorded
+  // its number.
   for (const auto& entry : stdfs::directory_iterator(db)) {
     if (entry.path().extension() != ".log") continue;
     stdfs::copy(entry.path(), fmt::format("{}/{:06}.log", db, newest + 1));

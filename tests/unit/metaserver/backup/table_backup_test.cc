@@ -1,4 +1,5 @@
-// Backups that share tables: what is copied, damage, and power cuts.
+// Tests incremental backups, which share unchanged LevelDB tables through hard links: which tables are copied, and what
+// happens after damage or a power cut.
 #include "metaserver/backup/table_backup.h"
 
 #include <gtest/gtest.h>
@@ -43,7 +44,7 @@ class TableBackupTest : public ::testing::Test {
     const leveldb::Slice nowhere("\xff");
     database_->db()->CompactRange(&nowhere, &nowhere);
   }
-  // They don't overlap, so LevelDB leaves them as they are.
+  // Adds `count` tables to the database. Their key ranges don't overlap, so LevelDB does not merge them.
   void AddTables(size_t count, char fill = 'x') {
     for (Flush(); count-- > 0; Flush()) {
       for (int i = 0; i < 50; ++i) Put(++last_id_, std::string(200, fill));
@@ -75,7 +76,7 @@ class TableBackupTest : public ::testing::Test {
   bool Has(const std::string& path, const Records& records) {
     return Read(files_, path).value_or(Records()) == records;
   }
-  // One of those that AddTables has made.
+  // Returns the path of a table in `dir` that AddTables has made, recognized by its size, or "" if there is none.
   std::string TableIn(const std::string& dir) {
     for (const std::string& path : files_.Paths()) {
       if (!path.starts_with(dir + "/") || !path.ends_with(".ldb")) continue;
@@ -181,14 +182,16 @@ TEST_F(TableBackupTest, ADamagedTableOfTheDatabaseIsNotCopied) {
   EXPECT_TRUE(files_.List("/out")->empty());
 }
 
-// A second backup is made and the first is deleted, with the syncs of one rule left out.
+// Simulates power cuts while a second backup is made and the first is deleted. One kind of sync can be skipped, to show
+// that it is needed.
 class TableBackupCutTest : public TableBackupTest {
  protected:
   static std::string RuleOf(const std::string& call, const std::string& path) {
     if (call == "sync directory") return path == "/out" ? "name-of-backup" : "backup-names";
     return path.ends_with(".ldb") ? "backup-table" : "backup-file";
   }
-  // What is wrong after a power cut at some step; "": nothing.
+  // Simulates a power cut at each step of making one backup and deleting another, skipping the syncs of kind
+  // `leave_out`. Returns the first problem found, or "".
   std::string Cut(const std::string& leave_out) {
     AddTables(2);
     BackUp();

@@ -1,4 +1,5 @@
-// Drains and their forecasts, with the real scheduler on simulated disks and a simulated clock.
+// Tests the speed of replica moves, as when a server is drained, and the estimates of their remaining time. Uses the
+// real scheduler with simulated disks and a simulated clock.
 #include "metaserver/balance/move_queue.h"
 
 #include <gtest/gtest.h>
@@ -13,14 +14,14 @@ namespace {
 class SimulatedMoves : public testing::Test {
  protected:
   static constexpr uint32_t kLarge = 64 << 20, kSmall = 20 << 10;
-  static constexpr double kStep = 0.1;        // seconds
-  static constexpr double kSeek = 256 << 10;  // bytes that a disk could have moved instead, for each chunk
+  static constexpr double kStep = 0.1;        // simulated seconds per call of Step
+  static constexpr double kSeek = 256 << 10;  // the seek cost of each copy, expressed as extra bytes to transfer
 
   struct Machine {
     size_t disks = 24;
     double disk_rate = 100e6, link_rate = 2.5e9;
-    bool has_clients = false;   // who keep every disk busy
-    std::vector<int> copies{};  // on each disk
+    bool has_clients = false;   // whether clients keep every disk busy
+    std::vector<int> copies{};  // number of running copies on each disk
     double calls = 0, seconds = 0;
   };
   struct Copy {
@@ -38,7 +39,8 @@ class SimulatedMoves : public testing::Test {
       scheduler_.SetDisks(ids_.back(), like.disks);
     }
   }
-  // To any of the servers from `first_target` on.
+  // Plans `count` moves of `bytes` each from server `from`, each to a random server with an index of at least
+  // `first_target`.
   void Plan(size_t count, uint32_t bytes, ServerIndex from = 0, size_t first_target = 1) {
     for (size_t i = 0; i < count; ++i) {
       const auto to = static_cast<ServerIndex>(first_target + random_() % (machines_.size() - first_target));
@@ -61,7 +63,8 @@ class SimulatedMoves : public testing::Test {
   Machine& At(const Transfer& transfer, size_t end) {
     return machines_[(end ? transfer.targets[0] : transfer.source).value - 1];
   }
-  // Copies and clients share each disk equally, and copies each link.
+  // Advances the simulation by 0.1 s. A disk's bandwidth is shared equally among its copies, with all clients counting
+  // as one more. A link's bandwidth is shared equally among its copies.
   void Step() {
     for (Machine& machine : machines_) {
       if (!machine.has_clients) continue;
@@ -102,7 +105,8 @@ class SimulatedMoves : public testing::Test {
     queue_.Look(now_);
     forecasts_.push_back(watched_ ? queue_.TimeLeft(watched_) : queue_.TimeLeft());
   }
-  // Seconds until all moves, or those of `watched_`, are made.
+  // Runs the planned moves until all are done or, if `watched_` is set, those that leave that server. Returns the
+  // simulated seconds.
   double RunMoves() {
     Take();
     const auto is_left = [this] { return watched_ ? queue_.FlowOf(watched_).out.chunks > 0 : !queue_.idle(); };
@@ -110,7 +114,8 @@ class SimulatedMoves : public testing::Test {
     EXPECT_FALSE(is_left());
     return kStep * static_cast<double>(steps_);
   }
-  // The greatest error of all forecasts from a tenth of the time to three quarters.
+  // Returns the largest relative error among the estimates of the remaining time that were made between 10% and 75% of
+  // the run.
   double WorstError() const {
     const double all = kStep * static_cast<double>(steps_);
     EXPECT_GT(all, 30);
@@ -128,7 +133,7 @@ class SimulatedMoves : public testing::Test {
   std::vector<PlannedMove> plan_;
   std::list<Copy> copies_;
   std::vector<Transfer> begun_;
-  std::vector<double> forecasts_;  // after each second
+  std::vector<double> forecasts_;  // the estimated seconds left, recorded after each simulated second
   ServerId watched_;
   SteadyTime now_;
   size_t steps_ = 0;
@@ -166,7 +171,7 @@ TEST_F(SimulatedMoves, SmallFilesHaveARightForecast) {
 
 TEST_F(SimulatedMoves, MovesThatRunCountAsHalfDone) {
   Machines(2, {.disks = 1, .disk_rate = 20e6});
-  Plan(12, kLarge);  // four times three, of ten seconds each
+  Plan(12, kLarge);  // four rounds of three parallel moves; each round takes ten seconds
   Take();
   while (steps_ < 150) Step();
   EXPECT_NEAR(queue_.TimeLeft(), 25, 25 / 4.0);

@@ -14,10 +14,11 @@ namespace {
 constexpr uint32_t kReplicaBytes = 64 << 20;
 constexpr size_t kOnePlan = SIZE_MAX;
 
-// Chunks of one size with three copies, in copysets. The id of each is its place + 1.
+// A simulated cluster whose chunks have equal size and three replicas each, placed on neighbouring servers as Copysets
+// orders them. A chunk's id is its index in `places` plus 1.
 class PagedCluster : public ChunkSource {
  public:
-  // `fill`: of each server, on average.
+  // Creates `count` servers, sized so that on average the fraction `fill` of each is used.
   PagedCluster(size_t count, size_t chunks, uint16_t racks, double fill = 0.5) : racks_(racks) {
     capacity_ = static_cast<uint64_t>(3.0 * kReplicaBytes * static_cast<double>(chunks) / fill) / count;
     std::vector<ServerId> ids;
@@ -81,7 +82,7 @@ class PagedCluster : public ChunkSource {
     }
     return plan;
   }
-  // Gives the last plan.
+  // Makes and carries out plans until the planner finds nothing more to move. Returns that last, empty plan.
   PagedPlan Settle(PagedPlanner& planner) {
     for (int plans = 0; plans < 200; ++plans) {
       if (PagedPlan plan = Step(planner); plan.moves.empty() && plan.complete) return plan;
@@ -89,7 +90,8 @@ class PagedCluster : public ChunkSource {
     ADD_FAILURE() << "it does not come to rest";
     return {};
   }
-  // Of all triples of the servers that stay, those that have all copies of a chunk.
+  // Returns the number of distinct server triples that hold all replicas of some chunk, as a fraction of all possible
+  // triples of the servers that accept replicas.
   double ShareOfTriples() const {
     std::set<std::vector<ServerIndex>> triples;
     for (std::vector<ServerIndex> on : places) {

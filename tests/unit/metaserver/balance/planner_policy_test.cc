@@ -1,4 +1,4 @@
-// The planner with parts and classes.
+// Tests how the balancing planner handles erasure-coded parts and storage classes.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -39,7 +39,8 @@ class PlannerWithPolicies : public testing::Test {
     for (ServerIndex s : on) excess += ++in_rack[input.servers[s].rack] > limit;
     return excess;
   }
-  // Checks the state after each move, as any of them may be the last.
+  // Makes a plan, and checks the placement rules after each of its moves, because a plan may be abandoned after any
+  // move.
   BalancePlan Plan() {
     ChunkTable chunks = input.chunks;
     BalancePlan plan = PlanBalance(input);

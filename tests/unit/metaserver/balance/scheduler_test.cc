@@ -26,14 +26,15 @@ class Scheduling : public testing::Test {
   static Transfer Copy(uint64_t chunk, uint32_t from, uint32_t to, uint64_t bytes, int tolerance = 1) {
     return {kCopyReplica, ChunkId(chunk), ServerId(from), {ServerId(to)}, bytes, tolerance};
   }
-  // Starts as many as may run, for other chunks each.
+  // Starts transfers like `like`, each for a new chunk, until the scheduler refuses one. Returns those that started.
   std::vector<Transfer> StartAll(Transfer like) {
     std::vector<Transfer> started;
     for (like.chunk = ChunkId(++last_chunk); !scheduler.TryStart(like); like.chunk = ChunkId(++last_chunk))
       started.push_back(like);
     return started;
   }
-  // The same when the servers have shown what they can do; all are finished again.
+  // Returns how many transfers like `like` the scheduler lets run at once. That limit can grow as transfers succeed, so
+  // this starts and finishes full batches until their size stops changing.
   size_t MostAtOnce(const Transfer& like) {
     for (size_t before = 0;;) {
       const std::vector<Transfer> started = StartAll(like);
@@ -58,7 +59,8 @@ class Scheduling : public testing::Test {
 };
 
 TEST_F(Scheduling, FewCallsThatWaitAtTheMetaserverLeaveMovesHalfOfIt) {
-  // In the last of five seconds, in each of which clients make so many calls of 5 ms.
+  // Simulates five seconds, in each of which clients make `calls` metaserver calls of 5 ms. Returns the number of moves
+  // that could start in the last second.
   const auto moves_beside = [this](uint64_t calls) {
     size_t moves = 0;
     for (int second = 0; second < 5; ++second) {
@@ -292,7 +294,7 @@ TEST_F(Scheduling, MovesYieldToClientsThatWait) {
   EXPECT_EQ(scheduler.RateFrom(ServerId(3)), kSetRate) << "nothing moves there";
 }
 
-// Six servers, for ten minutes each time, with more work of every kind than they can do.
+// Each seed simulates six servers for ten minutes, and offers them more transfers than they can handle.
 TEST_F(Scheduling, SimulatedClustersKeepToSlotsAndRatesAndStarveNoKind) {
   for (uint32_t seed = 1; seed <= 3; ++seed) {
     SCOPED_TRACE(seed);

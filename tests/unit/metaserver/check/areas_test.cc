@@ -1,4 +1,5 @@
-// The invariants of trash, quotas, clones and snapshots: a state that has all four, and ways to break it.
+// Tests the metadata checker on trash, quotas, clones and snapshots: builds a valid database that uses all four, and
+// breaks it in many ways.
 #include "metaserver/check/check.h"
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/namespace/usage.h"
@@ -7,8 +8,9 @@
 namespace shoal::meta {
 namespace {
 
-// To StateFixture's: `dir` has a quota, trash, and snapshots 1 and 2 with a file `old`, which was then truncated and
-// deleted. `old` was and `inner` is a clone of `file`. The root has a quota, too.
+// Extends StateFixture's database. `dir` gets a quota, a trash, and snapshots 1 and 2. Both snapshots contain a file
+// `old`, which has since been truncated and deleted. `inner` is a clone of `file`, and so is `old` in the snapshots.
+// The root has a quota too.
 class AreasCheckTest : public StateFixture {
  protected:
   using Checks = std::set<std::string>;
@@ -101,7 +103,8 @@ class AreasCheckTest : public StateFixture {
     ASSERT_TRUE(MendState(db(), Expect(checks)));
     Expect({});
   }
-  // These two expect that no mend is offered, and put the records back.
+  // Changes the record at `key`, expects that exactly `checks` fail and that the checker offers no fix, and restores
+  // the record.
   template <typename T>
   void ExpectAfter(const Key& key, std::function<void(T&)> change, const Checks& checks) {
     SCOPED_TRACE(key.ToString());
@@ -111,6 +114,8 @@ class AreasCheckTest : public StateFixture {
     Put(key, before);
     Write();
   }
+  // Deletes the records at `keys`, expects that exactly `checks` fail and that the checker offers no fix, and restores
+  // the records.
   void ExpectWithout(const std::vector<Key>& keys, const Checks& checks) {
     SCOPED_TRACE(keys[0].ToString());
     leveldb::WriteBatch back;
@@ -132,7 +137,8 @@ class AreasCheckTest : public StateFixture {
 TEST_F(AreasCheckTest, ValidStates) {
   Expect({});
   Put(CopyingKey(ChunkId(Numbered(30))), pb::ChunkRecord());
-  PutPast(DentryKey(InodeId(Numbered(31)), 256), Get<pb::DentryBucket>(PastKey(2, old_name_)));  // not in its holder
+  // An old record version may be stored under a snapshot whose tree does not contain it.
+  PutPast(DentryKey(InodeId(Numbered(31)), 256), Get<pb::DentryBucket>(PastKey(2, old_name_)));
   Change<pb::SnapshotRecord>(SnapshotKey(2), [](auto& r) { r.set_state(pb::SnapshotRecord::DELETING); });
   Change<pb::AreaRecord>(AreaKey(kTop), [](auto& r) {
     r.mutable_quota()->set_counting(true);
@@ -152,7 +158,8 @@ TEST_F(AreasCheckTest, References) {
   ExpectMended({"references"});
   Put(BackrefKey(ChunkId(kChunk), kOld, 0), pb::BackrefRecord());
   ExpectMended({"references"});
-  Change<pb::ChunkRecord>(ChunkKey(ChunkId(kOldChunk)), [](auto& r) { r.set_references(1); });  // being reaped
+  // This chunk belongs to a deleted file whose data is still being freed.
+  Change<pb::ChunkRecord>(ChunkKey(ChunkId(kOldChunk)), [](auto& r) { r.set_references(1); });
   ExpectMended({"references"});
   Put(CopyingKey(ChunkId(kChunk)), Get<pb::ChunkRecord>(chunk_));
   ExpectMended({"drops"});
@@ -186,7 +193,7 @@ TEST_F(AreasCheckTest, WhatASnapshotLacks) {
   ExpectAfter<pb::VersionList>(
       VersionsKey(old_name_), [](auto& r) { r.mutable_versions(0)->clear_areas(); }, trees);
   Change<pb::InodeRecord>(PastKey(2, InodeKey(kTop)), [](auto& r) { r.set_parent(kDir); });
-  Change<pb::DentryBucket>(PastKey(2, old_name_), [](auto& r) {  // a cycle
+  Change<pb::DentryBucket>(PastKey(2, old_name_), [](auto& r) {  // makes the directory contain itself
     r.mutable_entries(0)->set_inode(kDir);
     r.mutable_entries(0)->set_type(S_IFDIR);
   });
@@ -221,10 +228,10 @@ TEST_F(AreasCheckTest, Owners) {
         &r);
   });
   Change<pb::InodeRecord>(inner_, [](auto& r) { r.set_uid(7); });
-  Expect({});  // no sums are due during the first count
+  Expect({});  // usage per owner is not checked while it is first being counted
   for (const InodeId id : {kRootInode, kTop})
     Change<pb::AreaRecord>(AreaKey(id), [](auto& r) { r.mutable_quota()->mutable_owners()->clear_counting(); });
-  ExpectMended({"quotas"});  // all records are missing
+  ExpectMended({"quotas"});  // the count has ended, but there are no per-owner usage records
 
   const Key outer = Account{1, pb::OWNER_USER, 7}.key(), inner = Account{2, pb::OWNER_USER, 7}.key();
   for (const Key& key : {outer, inner}) {
@@ -236,7 +243,8 @@ TEST_F(AreasCheckTest, Owners) {
   without_files.set_files(1);
   Put(Account{2, pb::OWNER_GROUP, 8}.key(), without_files);
   ExpectMended({"quotas"});
-  Put(Account{3, pb::OWNER_GROUP, 8}.key(), without_files);  // its quota was removed, and it will follow
+  // Quota 3 does not exist. That is valid: the owner records of a removed quota are deleted in the background.
+  Put(Account{3, pb::OWNER_GROUP, 8}.key(), without_files);
   Expect({});
   Change<pb::OwnerRecord>(inner, [](auto& r) { r.mutable_limits()->set_max_files(5); });
   ExpectMended({"quotas"});

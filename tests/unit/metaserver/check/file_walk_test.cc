@@ -1,4 +1,5 @@
-// FileWalk gives the same whatever its steps and threads, and shares the reading.
+// Tests that FileWalk visits the same files and chunks for any step size and number of threads, and that its threads
+// share the database reads.
 #include "metaserver/survey/file_walk.h"
 
 #include "common/base/limits.h"

@@ -1,4 +1,5 @@
-// Orders to delete replicas, in numbers beyond a batch and a scan.
+// Tests the metaserver's orders to delete replicas, including more orders than fit in one batch or one scan of the
+// database.
 #include <gtest/gtest.h>
 #include <netinet/in.h>
 #include <unistd.h>
@@ -13,7 +14,9 @@ namespace {
 
 class ManyDrops : public testing::Test {
  protected:
-  // Of chunks that are gone.
+  // Records orders for `server` to delete its replicas of `count` chunks that no longer exist, with ids from `first`.
+  // Unless `due` is set, the orders are not to be sent yet. `was_member` marks replicas that were excluded from their
+  // chunk.
   void OrderDrops(const FakeServer& server, uint64_t first, uint64_t count, bool due, bool was_member = false) {
     ASSERT_TRUE(cluster.Execute([&](View& view) -> Status {
       for (uint64_t chunk = first; chunk < first + count; ++chunk) {

@@ -1,4 +1,5 @@
-// When deleted things expire: by a clock that may jump, and for the cluster's backup.
+// Tests when deleted data expires: a jump of the wall clock must expire nothing early, and the deletion of replicas
+// waits for the next metadata backup.
 #include <gtest/gtest.h>
 
 #include "metaserver/registry/held_drops.h"

@@ -1,4 +1,5 @@
-// The judgement of chunkservers, over all small clusters.
+// Tests how the metaserver decides from network probes and disk latencies that a running chunkserver is unusable
+// (impaired).
 #include "metaserver/registry/impairment.h"
 
 #include <gtest/gtest.h>
@@ -9,7 +10,7 @@
 namespace shoal::meta {
 namespace {
 
-// Servers 1 to n, each probed by all others and by the metaserver.
+// The probe results of servers 1 to n, each probed by all the others and by the metaserver, which has id 0.
 struct ProbedMesh {
   explicit ProbedMesh(uint32_t n, Duration time = 1ms) {
     for (uint32_t to = 1; to <= n; ++to) {
@@ -43,7 +44,8 @@ struct ProbedMesh {
 constexpr Impairment kImpairments[] = {Impairment::kUnreachable, Impairment::kLargePacketsLost, Impairment::kNoOutbound,
                                        Impairment::kSlowLink, Impairment::kSlowDisk};
 
-// Bit i of `broken` stands for server i + 1.
+// Breaks some of `n` servers in the way `how`, and checks which are judged impaired. Bit i of `broken` stands for
+// server i + 1.
 void CheckBrokenSet(uint32_t n, uint32_t broken, Impairment how) {
   SCOPED_TRACE(testing::Message() << n << " servers, set " << broken << ", " << WordOf(how));
   ProbedMesh mesh(n);
@@ -72,7 +74,8 @@ TEST(JudgeServers, BlamesTheBrokenOnesAndNobodyForAFaultOfAll) {
 TEST(JudgeServers, EveryPatternOfFailedLinks) {
   ProbedMesh mesh(3);
   for (uint32_t pattern = 0; pattern < 1u << mesh.links.size(); ++pattern) {
-    std::map<ServerId, uint32_t> witnesses, reached_by;  // sets of bits
+    // For each server, bit masks of the peers with which it has a failed link, and of the peers that can reach it.
+    std::map<ServerId, uint32_t> witnesses, reached_by;
     for (size_t i = 0; i < mesh.links.size(); ++i) {
       LinkFacts& link = mesh.links[i];
       const uint32_t fails = pattern >> i & 1;
@@ -161,7 +164,7 @@ TEST(Probation, GrowsWithEachRelapseAndIsForgotten) {
   BootTime now = 1h;
   auto fail_and_heal = [&] {
     probation.Update({.impairment = Impairment::kUnreachable}, now);
-    probation.Update({}, now += 1h);  // nothing is known, which is no proof
+    probation.Update({}, now += 1h);  // an hour without probe results must not count as healthy time
     const BootTime healed = now + 1s;
     while (probation.impairment() != Impairment::kNone) probation.Update({.confirmed = true}, now += 1s);
     return (now - healed) / 1s;

@@ -1,4 +1,5 @@
-// Inventories by ranges and by buckets: what they find, and how little of it reaches the namespace thread.
+// Tests inventories, which compare a chunkserver's replicas with the metadata, by id ranges or (for older servers) by
+// hash buckets. They must find each difference, and burden the metaserver's event loop only with the differences.
 #include "common/cluster/inventory.h"
 
 #include <gtest/gtest.h>
@@ -14,7 +15,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr uint64_t kMadeUp = 1ull << 40;  // the first id of chunks that no file has
+constexpr uint64_t kMadeUp = 1ull << 40;  // chunk ids from here on are invented by the tests, and belong to no file
 
 class InventoryFixture : public testing::Test {
  protected:
@@ -24,7 +25,8 @@ class InventoryFixture : public testing::Test {
     server.Connect();
     return server;
   }
-  // Entries of the index by server. The server has the replicas that are written.
+  // Adds `count` chunks, with ids from `first`, to the metaserver's index of `server`'s replicas. If `written` is set,
+  // the server also gets the replicas.
   void MakeUp(FakeServer& server, uint64_t first, uint64_t count, bool written = true) {
     for (uint64_t begin = first; begin < first + count; begin += 100) {
       const uint64_t end = std::min(begin + 100, first + count);
@@ -62,7 +64,7 @@ class InventoryFixture : public testing::Test {
     for (auto& server : cluster.servers) Begin(*server);
     ASSERT_TRUE(AwaitReports());
   }
-  // Three servers, and a file with one written chunk on them.
+  // Sets up three servers, and a file with one written chunk that is on all three.
   void Start() {
     for (int i = 0; i < 3; i++) AddServer();
     client = &cluster.AddClient();
@@ -97,7 +99,8 @@ class BothInventories : public InventoryFixture, public testing::WithParamInterf
 };
 INSTANTIATE_TEST_SUITE_P(ByRanges, BothInventories, testing::Bool());
 
-// A writer has chunks that its servers have not seen yet, in every bucket. The larger size is beyond a page.
+// Only the 300 chunks that are allocated but not yet on their server may need individual examination, however many
+// replicas match. 20,000 replicas are more than the inventory compares in one page.
 TEST_P(BothInventories, JudgeAsMuchAfterARestartWithTenTimesTheReplicas) {
   constexpr uint64_t kBeingWritten = 300;
   MakeUp(first(), 2 * kMadeUp, kBeingWritten, false);
@@ -124,7 +127,7 @@ TEST_P(BothInventories, DoNotJudgeWhatWaitsForItsDeletion) {
     }
     return {};
   }));
-  cluster.loop.Sync([&] {  // some are gone already
+  cluster.loop.Sync([&] {  // the server has already deleted the first 100 of these replicas
     for (uint64_t id = kMadeUp + 100; id < kMadeUp + 600; ++id) first().replicas[id] = FakeReplica{.instance = id};
   });
   CompareAll();
@@ -227,7 +230,8 @@ TEST_F(InventoryFixture, AnOlderServerIsAskedOnlyWhileThereIsATurn) {
   EXPECT_TRUE(test::Eventually([&] { return ninth.Heartbeat(&wanted) == ErrorCode::kOk && wanted; }));
 }
 
-// Both halves against a model, with more differences than an answer holds, inside a range and across ranges.
+// Checks the chunkserver's and the metaserver's halves of the comparison against a model. There are more differences
+// than fit in one response, both within one id range and across ranges.
 TEST(ExpectedReplicas, SubtractionLeavesExactlyTheDifferences) {
   std::mt19937_64 random(7);
   for (const uint64_t one_in : {1, 3, 1000}) {

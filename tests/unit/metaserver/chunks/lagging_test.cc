@@ -1,4 +1,5 @@
-// A recovery that leaves fewer than min-copies replicas keeps those on dead servers.
+// Tests lagging replicas: if a chunk's recovery leaves fewer than min-copies live replicas, those on dead servers stay
+// in the chunk's record, so that they can catch up later.
 #include <gtest/gtest.h>
 
 #include "common/proto/servers.pb.h"
@@ -28,7 +29,8 @@ class LaggingTest : public testing::Test {
       return Redundancy::AsRecorded(Record()).writable(3) == Redundancy::Writable::kYes && !Record().pending_version();
     });
   }
-  // The writer and two servers die. A reader then needs a recovery, for which there is one replica.
+  // Kills two of the three servers and ends the writer's session. Then another client reads, which makes the metaserver
+  // recover the chunk with the one replica that is left.
   void ReadFromTheLast() {
     for (int i : {1, 2}) Member(i).Die();
     cluster_.loop.Sync([&] { cluster_.core->parts().sessions.Evict(SessionId(client_->session), "it has crashed"); });
@@ -94,7 +96,7 @@ TEST_F(LaggingTest, RemovingTheServerOfTheRaisedReplicaLosesNothing) {
 
 TEST_F(LaggingTest, ServersThatStopInTurnUnderAWriterLoseNoReplica) {
   Member(2).Die();
-  Member(1).Freeze();  // it dies during the recovery
+  Member(1).Freeze();  // stops answering, so it is declared dead during the recovery
   EXPECT_EQ(client_->Report(inode_, extent_, 0).error().code, ErrorCode::kNotEnoughServers);
   EXPECT_TRUE(Keeps(1) && Keeps(2));
 }

@@ -1,4 +1,5 @@
-// Placement and space in clusters that have copysets.
+// Tests replica placement and free-space totals in large clusters, where only certain sets of servers (copysets) may
+// share a chunk.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -15,7 +16,7 @@ namespace {
 
 using Chain = std::vector<ServerId>;
 
-// A registry whose servers report what has been placed on them.
+// A server registry with simulated chunkservers, whose reported disk usage follows the replicas placed on them.
 class PlayedFleet {
  public:
   static constexpr uint64_t kDisk = 1ull << 40;
@@ -57,7 +58,8 @@ class PlayedFleet {
       if (bytes && i % 100 == 0) Report(bytes);
     }
   }
-  // Returns who gave or took a copy.
+  // Kills the server `lost`, and places a new replica for each of its chunks. Returns the servers that now hold those
+  // chunks, which are the possible sources and the targets of the repair.
   std::set<ServerId> LoseAndRepair(ServerId lost) {
     Kill(lost);
     std::set<ServerId> partners;
@@ -69,7 +71,7 @@ class PlayedFleet {
     }
     return partners;
   }
-  // Heartbeats, when each replica takes so many bytes.
+  // Sends a heartbeat for each server, with the disk usage that it would have if each replica took `bytes`.
   void Report(uint64_t bytes) {
     for (auto& [id, entry] : registry.all()) {
       std::vector<DiskState> disks = entry.disks;
@@ -91,7 +93,7 @@ class PlayedFleet {
     for (const ServerId server : chain) labels.insert(At(server).*label);
     return labels.size();
   }
-  // How often `work` looks at a server.
+  // Runs `work`, and returns how many times it examined a server's state, as counted by calls of Connection::closed.
   template <typename F>
   size_t LooksOf(F work) {
     const size_t before = connection->looks;
@@ -118,7 +120,8 @@ TEST(LargeCluster, FewTriplesShareAChunkAlsoAfterRepairs) {
   for (const uint32_t racks : {1u, 2u, 3u, 10u}) {
     SCOPED_TRACE(racks);
     PlayedFleet fleet(100, racks);
-    constexpr uint64_t kBytes = PlayedFleet::kDisk / 1200;  // until they are half full
+    // Replica size at which 20,000 chunks fill the servers halfway.
+    constexpr uint64_t kBytes = PlayedFleet::kDisk / 1200;
     fleet.Write(20'000, kBytes);
     EXPECT_LE(fleet.CountSets(), kAllowed);
     for (const auto& [server, replicas] : fleet.replicas) EXPECT_NEAR(static_cast<double>(replicas), 600, 60);
@@ -141,7 +144,8 @@ TEST(LargeCluster, NearlyEmptyServersGetEqualShares) {
 TEST(LargeCluster, UnequalServersFillEvenly) {
   PlayedFleet fleet(50, 5);
   for (int i = 0; i < 50; ++i) fleet.Add("rack" + std::to_string(i % 5), 3);
-  constexpr uint64_t kChunks = 20'000, kBytes = 200 * PlayedFleet::kDisk / 2 / 3 / kChunks;  // half full
+  // Fills the 200 disks halfway.
+  constexpr uint64_t kChunks = 20'000, kBytes = 200 * PlayedFleet::kDisk / 2 / 3 / kChunks;
   fleet.Write(kChunks, kBytes);
   for (const auto& [id, entry] : fleet.registry.all())
     EXPECT_NEAR(static_cast<double>(entry.space().used) / static_cast<double>(entry.space().capacity), 0.5, 0.05);
@@ -189,7 +193,8 @@ TEST(LargeCluster, SpaceFollowsReportsWithinASecondAndServersAtOnce) {
   }
 }
 
-// Mostly unusable servers with random labels. PlaceReplicas looks at all of them.
+// In clusters with random racks, hosts and classes and mostly unusable servers, the picker's shortcuts must give as
+// good a result as PlaceReplicas, which examines every server.
 TEST(LargeCluster, PlacesAsManyAndAsWellAsAFullSearch) {
   std::mt19937_64 make(2);
   for (int round = 0; round < 300; ++round) {
@@ -200,7 +205,7 @@ TEST(LargeCluster, PlacesAsManyAndAsWellAsAFullSearch) {
       const std::string rack = std::to_string(make() % racks);
       fleet.Add(rack, 1, make() % 3 ? "hdd" : "ssd", rack + "." + std::to_string(make() % 3));
     }
-    if (round % 2) fleet.Place();  // what follows is news to the picker
+    if (round % 2) fleet.Place();  // lets the picker cache its view of the servers before they change
     for (auto& [id, entry] : fleet.registry.all()) {
       switch (make() % 5) {
         case 0: entry.promised = PlayedFleet::kDisk; break;
@@ -250,7 +255,7 @@ TEST(LargeCluster, ARepairGetsPastTargetsThatRefuseIt) {
   const Chain holders = fleet.Place({}, 2);
   auto target = [&] { return fleet.picker.PlaceCopy(chunk, holders, {}, fleet.now, fleet.rng).at(0); };
   std::set<ServerId> tried;
-  for (int i = 0; i < 30; ++i) {  // more than are remembered
+  for (int i = 0; i < 30; ++i) {  // the picker remembers only a chunk's last 8 failed targets
     const ServerId next = target();
     EXPECT_TRUE(tried.insert(next).second || i > 8);
     fleet.picker.NoteCopy(chunk, next, false);

@@ -1,4 +1,4 @@
-// Which machine a chunkserver counts for when replicas are spread, with scripted ones.
+// Tests which chunkservers count as being on the same machine when replicas are spread. Uses fake chunkservers.
 #include <gtest/gtest.h>
 
 #include "common/os/host_name.h"
@@ -13,7 +13,8 @@ class MachinesTest : public testing::Test {
   ~MachinesTest() override {
     for (auto& door : doors_) door->server->Stop();
   }
-  // A chunkserver on this machine, where it also answers. `host`: what its operator says.
+  // Adds a fake chunkserver that reports this machine's id and answers pings on a local port. `host` is the machine
+  // name that its operator has configured, or empty for none.
   FakeServer& Add(const std::string& name, const std::string& host) {
     Door& door = *doors_.emplace_back(std::make_unique<Door>());
     door.context.key = ClusterKey::ForTest();
@@ -32,7 +33,7 @@ class MachinesTest : public testing::Test {
     return server;
   }
 
-  // Where the metaserver finds a chunkserver.
+  // An RPC endpoint that answers the metaserver's pings on behalf of a fake chunkserver.
   struct Door {
     RpcContext context;
     Dispatcher dispatcher;

@@ -1,4 +1,4 @@
-// NullConnection: stands for a chunkserver in tests of the registry.
+// NullConnection: stands in for a chunkserver's connection in tests of the server registry.
 #pragma once
 
 #include <cstdlib>
@@ -7,7 +7,8 @@
 
 namespace shoal {
 
-// A connection that goes nowhere: the registry only compares and keeps it.
+// A connection that can't send anything. That suffices for the server registry, which only stores it, compares it, and
+// checks whether it is closed.
 class NullConnection : public Connection {
  public:
   PendingReply Call(pb::Method, const google::protobuf::MessageLite&, Payload, Duration) override { std::abort(); }
@@ -27,7 +28,8 @@ class NullConnection : public Connection {
   size_t queued_bytes() const override { return 0; }
   SteadyTime last_received() const override { return {}; }
 
-  mutable size_t looks = 0;  // the registry asks `closed` each time that it judges the server
+  // Number of calls of closed(), which the registry makes each time it evaluates a server's state.
+  mutable size_t looks = 0;
 
  protected:
   void SendResponse(uint64_t, pb::Method, ErrorCode, const google::protobuf::MessageLite*, std::string_view, Payload,

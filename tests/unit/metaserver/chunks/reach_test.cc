@@ -1,4 +1,5 @@
-// Servers that can't connect to one another, or can't be connected to, with scripted chunkservers.
+// Tests placement and recovery when chunkservers can't connect to one another, or can't be reached. Uses fake
+// chunkservers.
 #include "metaserver/registry/reach.h"
 
 #include <gtest/gtest.h>
@@ -19,7 +20,7 @@ class ReachTest : public testing::Test {
     for (int i = 0; i < 3; i++) cluster.AddServer();
     client = &cluster.AddClient();
   }
-  // A new chunk, as it is after its first write.
+  // Creates the file `name`, simulates a committed write to its first chunk, and returns that chunk's extent.
   pb::Extent Write(const std::string& name) {
     inode = client->Create(name);
     auto granted = client->Grant(inode);
@@ -34,7 +35,7 @@ class ReachTest : public testing::Test {
     for (const pb::Replica& r : extent.replicas()) ids.insert(r.server());
     return ids;
   }
-  // Its last death, as the journal tells it.
+  // Returns the text of the latest "server-dead" event about `server`, or "" if there is none.
   std::string WhyDead(uint32_t server) {
     pb::EventsRequest request;
     request.add_kinds("server-dead");
@@ -88,7 +89,9 @@ TEST_F(ReachTest, TwoThatAreApartLeaveTheChainAndComeIntoNoOther) {
   ASSERT_EQ(extent.replicas_size(), 3);
   FakeServer &first = cluster.server(extent.replicas(0).server()),
              &second = cluster.server(extent.replicas(1).server());
-  cluster.loop.Sync([&] { first.unreachable = {second.name + ":1"}; });  // the freeze tells it, if no heartbeat has
+  // The metaserver learns of this from a heartbeat or, at the latest, from the server's reply when the recovery stops
+  // its writes.
+  cluster.loop.Sync([&] { first.unreachable = {second.name + ":1"}; });
   auto fresh = client->Report(inode, extent, 0, true, ErrorCode::kChainFailed);
   ASSERT_TRUE(fresh) << ToString(fresh.error());
   EXPECT_EQ(fresh->replicas_size(), 2);
@@ -140,7 +143,8 @@ TEST_F(ReachTest, AHeadThatItsWriterCantReachBecomesTheEnd) {
 
 TEST_F(ReachTest, ANewServerCountsWhenItAnswersAtItsAddress) {
   FakeServer& added = *cluster.servers.emplace_back(std::make_unique<FakeServer>(cluster, "s4"));
-  // Where it says, there is first nobody and then another server.
+  // At the address that the new server announces, at first nothing listens, and then a server with another UUID
+  // answers. The new server must get no replicas until the right UUID answers.
   EventLoop loop("other");
   loop.Start();
   RpcContext context;

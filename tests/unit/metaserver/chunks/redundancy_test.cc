@@ -22,7 +22,8 @@ Redundancy RedundancyOfSet(const ReplicaSet& replicas, uint32_t copies) {
   return {RecordWith(replicas.size(), copies), [&](const pb::ReplicaRecord& r) { return replicas[r.instance()]; }};
 }
 
-// Every combination of up to four replicas, in one order, with one to four copies wanted.
+// Calls `check` for every combination of states of up to four replicas, ignoring their order, and for one to four
+// wanted copies.
 void ForAllSmallChunks(const std::function<void(const ReplicaSet&, uint32_t)>& check, ReplicaSet replicas = {},
                        int first_kind = 0) {
   std::string name = "presence/integrity:";

@@ -1,4 +1,5 @@
-// DecideRetention over all small combinations of its inputs.
+// Tests DecideRetention, which decides whether to delete a replica that was removed from its chunk, on all combinations
+// of its flags with small replica counts.
 #include "metaserver/chunks/retention.h"
 
 #include <gtest/gtest.h>
@@ -8,7 +9,7 @@
 namespace shoal::meta {
 namespace {
 
-// The first rule that the decision breaks, or null.
+// Calls DecideRetention for `f`. Returns the text of the first rule that its decision breaks, or null.
 const char* WrongRetention(const RetentionFacts& f) {
   const Retention decided = DecideRetention(f);
   if (f.newer && decided == Retention::kDelete) return "writes that a restore has missed are kept";

@@ -1,4 +1,5 @@
-// CallRoll over all small combinations of its inputs: what must hold is said here without its ranks.
+// Tests CallRoll, which chooses the replicas that a recovery keeps and the one that it copies from, on many
+// combinations of up to four replicas. The rules here are stated independently of how CallRoll ranks replicas.
 #include "metaserver/recovery/roll_call.h"
 
 #include <gtest/gtest.h>
@@ -35,7 +36,8 @@ bool Any(const Members& all, bool (*is)(const MemberFacts&)) {
   return false;
 }
 
-// The first rule that the choice of the source breaks, or null.
+// Checks the replica that `call` has chosen to copy from. Returns the text of the first rule that the choice breaks, or
+// null.
 const char* WrongSource(const Members& all, bool written, const RollCall& call) {
   const MemberFacts& source = all[call.source];
   if (!Has(source) || call.roles[call.source] != Role::kStays) return "the source has a replica, and stays";
@@ -102,7 +104,8 @@ const char* Wrong(const Members& all, bool written, uint32_t min_copies) {
       if (Any(all, MayReturn) && !Any(all, [](const MemberFacts& m) { return IsFrozen(m) && !m.exists && !m.suspect; }))
         return "that a suspect server has nothing proves nothing";
       return WrongRoles(all, written, min_copies, call);
-    // Data stays reachable: there is no waiting but for somebody who can end it.
+    // The remaining verdicts block the recovery. So that data stays reachable, each is allowed only if no replica is
+    // usable, or if the awaited replica can resolve the problem.
     case Verdict::kStuck: return awaited.answer == Answer::kStuck ? nullptr : "it waits for one that is stuck";
     case Verdict::kNoReplica: return Any(all, Has) ? "a replica within reach is used" : nullptr;
     case Verdict::kAwaitFirstWrites:
@@ -121,7 +124,8 @@ const char* Wrong(const Members& all, bool written, uint32_t min_copies) {
   return "the verdict is known";
 }
 
-// A member for each way not to be frozen, and frozen ones with each subset of the traits.
+// Returns the replica states to test: one for each way in which a server can fail to confirm that it has stopped
+// writes, and one confirming replica for each subset of `traits`.
 Members Kinds(const std::vector<Trait>& traits) {
   Members kinds;
   for (Answer answer :
@@ -138,7 +142,7 @@ Members Kinds(const std::vector<Trait>& traits) {
   return kinds;
 }
 
-// Every chain of `size` members of these kinds.
+// Checks CallRoll on every sequence of `size` replicas whose states are drawn from `kinds`.
 void CheckAll(const Members& kinds, size_t size) {
   std::vector<size_t> digits(size);
   Members all(size);
@@ -194,7 +198,7 @@ TEST(RollCall, EveryChainOfThree) {
 TEST(RollCall, EveryChainOfFour) { CheckAll(Kinds({kSuspect, kStarved}), 4); }
 
 TEST(RollCall, EveryWayToBeApart) {
-  for (unsigned cuts = 0; cuts < 8; ++cuts) {  // bit i: between the two that are not i
+  for (unsigned cuts = 0; cuts < 8; ++cuts) {  // bit i set: the two servers other than i can't connect to each other
     Members all(3);
     for (size_t i = 0; i < 3; ++i) {
       const size_t a = (i + 1) % 3, b = (i + 2) % 3;
@@ -222,7 +226,9 @@ TEST(RollCall, OneThatOnlySeemsCleanDoesNotOverwriteTwoWithLaterWrites) {
   all[0] = {.known = false, .applied = 4, .digest = 8};
   EXPECT_NE(CallRoll(all, true, 2).source, 0u);
   EXPECT_TRUE(CallRoll(all, true, 2).doubtful);
-  for (const uint64_t applied : {0, 6, 7}) {  // it may have unsynced writes that both have lost
+  // With these counts of applied writes, replica 0 must be the source: it may have unsynced writes that the other two
+  // lost when they rebooted.
+  for (const uint64_t applied : {0, 6, 7}) {
     all[0].applied = applied;
     EXPECT_EQ(CallRoll(all, true, 2).source, 0u) << applied;
   }

@@ -1,4 +1,4 @@
-// Bytes behind a file's end whose writer died before it committed them: nobody gets to see them.
+// Tests that nobody ever sees the bytes beyond a file's end that a client wrote but did not commit before it died.
 #include <gtest/gtest.h>
 
 #include "common/base/limits.h"
@@ -9,7 +9,8 @@
 namespace shoal::meta {
 namespace {
 
-// A file of 1000 bytes. Who wrote it may have sent more to its chunk, and has allocated the next one.
+// Sets up a file with 1000 committed bytes. Its writer may have sent more bytes to the first chunk, and has allocated a
+// second chunk.
 class TornTest : public testing::Test {
  protected:
   void SetUp() override {
@@ -24,7 +25,7 @@ class TornTest : public testing::Test {
     }
     ASSERT_TRUE(writer.Commit(inode, extents[0], 1000));
   }
-  // Its session ends without a word. Another client.
+  // Lets the writer's session expire, as if the writer had crashed. Returns a new client.
   FakeClient& KillWriter() {
     cluster.loop.Sync([&] { cluster.options.session_timeout = 100ms; });
     EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->parts().sessions.all().empty(); }));
@@ -53,7 +54,7 @@ class TornTest : public testing::Test {
     TRY_ASSIGN(auto response, client.Call<pb::CommitWriteResponse>(pb::COMMIT_WRITE, request));
     return response.attr();
   }
-  // Places from which on a chunk was made zeros.
+  // Returns the offsets from which chunkservers were ordered to zero a chunk since the last call.
   std::vector<std::string> Cuts() {
     std::vector<std::string> cuts;
     for (auto& server : cluster.servers) {
@@ -122,13 +123,14 @@ TEST_F(TornTest, GoWithAChunkThatHasNothingOfTheFile) {
   auto granted = Grant(client, 1);
   ASSERT_TRUE(granted) << ToString(granted.error());
   EXPECT_NE(granted->chunk(), extents[1].chunk());
-  EXPECT_TRUE(cluster.Eventually([&] {  // its replicas go
+  EXPECT_TRUE(cluster.Eventually([&] {  // the replicas of the dead writer's second chunk must be deleted
     return std::ranges::none_of(cluster.servers,
                                 [&](const auto& server) { return server->replicas.contains(extents[1].chunk()); });
   }));
 }
 
-// A reader has the chunk recovered, after which nothing but the record tells of the dead writer.
+// A read triggers the chunk's recovery, which removes the dead writer from the chunk's record. The record's `torn` flag
+// must then still cause the uncommitted bytes to be zeroed.
 TEST_F(TornTest, AreRememberedWhenTheWriterIsForgotten) {
   FakeClient& client = KillWriter();
   ASSERT_EQ(client.Extents(inode, 0, 1).size(), 1u);
@@ -138,7 +140,7 @@ TEST_F(TornTest, AreRememberedWhenTheWriterIsForgotten) {
   EXPECT_EQ(Cuts(), Places{"1000"});
 }
 
-// It may still commit them.
+// A writer that reconnects after a metaserver restart may still commit its bytes, so they must not be zeroed.
 TEST_F(TornTest, AreLeftToAWriterThatIsBackLateAfterARestart) {
   cluster.RestartMeta();
   for (auto& server : cluster.servers) server->Connect();
@@ -149,7 +151,8 @@ TEST_F(TornTest, AreLeftToAWriterThatIsBackLateAfterARestart) {
   EXPECT_EQ(Cuts(), Places());
 }
 
-// It was writing there when another client, which had written before, died.
+// A client that has uncommitted writes of its own in the chunk asks to write there after another writer has died.
+// Nothing may be zeroed until it has committed.
 TEST_F(TornTest, AreNotTakenForWhatALiveClientHasNotCommittedYet) {
   FakeClient& client = KillWriter();
   auto granted = Grant(client, 0, false);
@@ -172,7 +175,8 @@ TEST_F(TornTest, AreToldByAClientThatGaveUpAWrite) {
   EXPECT_EQ(Cuts(), Places{"1000"});
 }
 
-// A client that lost its session may come back with a size to commit: it must notice.
+// A client that lost its session may come back and try to commit a larger size. So zeroing its bytes must raise the
+// inode's change counter, by which it notices that they are gone.
 TEST_F(TornTest, WhoeverWroteThemIsToldThatTheyAreGone) {
   FakeClient& client = KillWriter();
   uint64_t before = 0;
@@ -192,7 +196,8 @@ TEST_F(TornTest, WhoeverWroteThemIsToldThatTheyAreGone) {
   }
 }
 
-// Only the end is cut off: chunks behind it may have been written since by who is about to commit them.
+// When the metaserver restarts while it zeroes a chunk's uncommitted tail, it must finish only that. Later chunks must
+// stay, since a live client may have written them and be about to commit.
 TEST_F(TornTest, AnInterruptedCutLeavesTheChunksBehindIt) {
   FakeClient& client = KillWriter();
   auto granted = Grant(client, 2);

@@ -7,7 +7,7 @@ namespace {
 
 constexpr uint32_t kHour = 3600, kDay = 24 * kHour, kMonth = 31 * kDay;
 
-// Windows of five seconds, with ten operations each.
+// Advances `*now_ns` by `seconds`, adding a sample with ten operations to `history` for every five seconds.
 void Pass(History& history, uint32_t seconds, int64_t* now_ns) {
   for (uint32_t i = 0; i < seconds; i += 5) {
     pb::Sample sample;

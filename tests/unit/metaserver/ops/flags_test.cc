@@ -1,4 +1,5 @@
-// chattr +i and +a: what a local file system refuses then.
+// Tests that the immutable and append-only flags (chattr +i and +a) forbid the same operations as on a local file
+// system.
 #include <fcntl.h>
 
 #include "common/cluster/file_flags.h"

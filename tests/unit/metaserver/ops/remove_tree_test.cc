@@ -1,4 +1,5 @@
-// REMOVE_TREE: everything goes that may, however small the parts are in which it is done.
+// Tests that REMOVE_TREE removes everything that the caller is allowed to remove, however many calls the work is split
+// into.
 #include <map>
 
 #include "common/base/event_loop.h"
@@ -8,7 +9,8 @@
 namespace shoal::meta {
 namespace {
 
-// Removes as somebody, in parts of at most `time`.
+// Removes a tree below the root as the user of `names`, in as many calls as it takes with `time` allowed for each, and
+// collects the results.
 struct TreeRemoval {
   uint64_t removed = 0;
   int calls = 0;
@@ -34,7 +36,8 @@ struct TreeRemoval {
   }
 };
 
-// Directories `depth` deep, each with `width` files and as many directories; gives how many names that are.
+// Creates `width` files in `directory` and, unless `depth` is 0, `width` subdirectories that are filled recursively.
+// Returns the number of names created.
 uint64_t Fill(Names& names, uint64_t directory, int depth, int width) {
   uint64_t made = 0;
   for (int i = 0; i < width; ++i) {
@@ -120,7 +123,8 @@ TEST(RemoveTree, EmptiesWhatItMayNotRemoveItself) {
   EXPECT_TRUE(root.List(mine).empty());
 }
 
-// Somebody goes on making files in a directory that is being removed.
+// The removal must end, reporting kNotEmpty, even if somebody keeps creating files in a directory that is being
+// removed.
 TEST(RemoveTree, EndsThoughNewNamesComeAllTheTime) {
   Harness h;
   h.Start();
@@ -134,7 +138,8 @@ TEST(RemoveTree, EndsThoughNewNamesComeAllTheTime) {
   EXPECT_GE(removal.removed, 1u);
 }
 
-// The answer was lost, and the name is another file's by now.
+// A client repeats the request because the answer was lost, and meanwhile the name has been reused. The new directory
+// must stay.
 TEST(RemoveTree, RemovesOnlyWhatHadTheName) {
   Harness h;
   h.Start();

@@ -1,4 +1,4 @@
-// A sweep that finds more chunks to convert than it keeps.
+// Tests the scan for chunks to erasure-code when it finds more of them than fit in one page of results.
 #include "metaserver/policy/backlog.h"
 
 #include <gtest/gtest.h>
@@ -10,7 +10,7 @@
 namespace shoal::meta {
 namespace {
 
-// Chunks 1 to 10 are due.
+// Sets up a database in which chunks 1 to 10 are due for conversion to a 4+2 erasure code.
 class SweepPages : public testing::Test {
  protected:
   using Numbers = std::vector<uint64_t>;
@@ -41,7 +41,7 @@ class SweepPages : public testing::Test {
   PolicyBacklog Sweep(uint64_t cursor) {
     return SweepChunks(state_->db(), context_, ChunkId(cursor), kPage, stop_).value();
   }
-  // Of the sweep, and of all that continue it.
+  // Returns the ids of the chunks to convert that are in `page` and in all later pages of the same scan.
   Numbers AllOf(PolicyBacklog page) {
     Numbers all;
     for (;; page = ContinueSweep(state_->db(), context_, *page.rest, kPage, stop_).value()) {

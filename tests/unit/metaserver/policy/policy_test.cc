@@ -1,4 +1,5 @@
-// The pure parts of storage policies: what is refused, what each chunk needs, and where that is built.
+// Tests the pure functions of storage policies: which policies are refused, whether a chunk must be converted or moved,
+// and which servers get its new replicas or parts.
 #include <gtest/gtest.h>
 
 #include "common/base/limits.h"
@@ -27,7 +28,8 @@ class PolicyTest : public testing::Test {
     policy_.set_k(k);
     policy_.set_m(m);
   }
-  // On the first servers.
+  // Resets `chunk_` to one that is erasure-coded as `shape` or, for an empty shape, has three replicas. They are on the
+  // servers 1, 2, 3 and so on.
   void Stored(Shape shape) {
     chunk_.Clear();
     chunk_.set_written(true);
@@ -50,7 +52,7 @@ class PolicyTest : public testing::Test {
     if (!fits && fits.error().message.contains(words)) return testing::AssertionSuccess();
     return testing::AssertionFailure() << (fits ? "accepted" : fits.error().message);
   }
-  // Servers up to `full` have no room.
+  // Chooses the servers for converting `chunk_`, when the servers with ids up to `full` have no free space.
   ConversionTargets Targets(uint32_t full, const std::set<ServerId>& busy = {}) {
     std::vector<PlacementCandidate> candidates;
     for (const Fleet::Server& one : servers_) {
@@ -160,7 +162,7 @@ TEST_F(PolicyTest, OnlyAConversionLiftsTheRuleForRacks) {
   EXPECT_EQ(Next(), "3+2");
 }
 
-// Whatever the policy and the cluster, one conversion is enough.
+// For any policy and cluster, a chunk that has just been converted must not need another conversion.
 TEST_F(PolicyTest, NoChunkIsConvertedBackAndForth) {
   const auto below = [&](size_t bound) { return static_cast<uint32_t>(rng_() % bound); };
   const auto any_shape = [&] { return below(4) ? Shape{kDataWidths[below(5)], 1 + below(3)} : Shape(); };
@@ -272,7 +274,8 @@ TEST(ChangePolicy, KeepSmallNeedsAHotClassAndGoesWithIt) {
   EXPECT_EQ(ChangePolicy(tier, change).value().keep_small(), 0u);
 }
 
-// Servers 1 to 3 are SSDs, and 4 is a spinning disk. The chunk is full, an hour old, and on the SSDs.
+// Sets up three servers with SSDs (1 to 3) and one with a spinning disk (4). `chunk_` has the full chunk size, is an
+// hour old, and has its replicas on the SSDs.
 class SsdTier : public testing::Test {
  protected:
   static constexpr int64_t kMinute = kYoungestEvicted.count(), kHour = 60 * kMinute, kNow = 1000 * kHour;
@@ -311,7 +314,8 @@ class SsdTier : public testing::Test {
     CountInHotClass(table_, chunk_, DataBytes(chunk_, 0), kNow, &classes);
     return classes.at("ssd");
   }
-  // One machine for each number, with so many of its 100 MiB used.
+  // Returns whether the SSD class counts as too full if it has one 100 MiB machine for each entry of `used_mib`, with
+  // that many MiB used.
   bool IsFull(const std::vector<uint64_t>& used_mib, Counted counted = Counted::kStaying) const {
     Fleet::Class ssds;
     for (uint32_t i = 0; i < used_mib.size(); ++i) {
@@ -348,7 +352,7 @@ TEST_F(SsdTier, EvictionTakesOldChunksAndMakesNoneCold) {
   EXPECT_TRUE(table_.IsEvicted(chunk_, kNow));
   EXPECT_EQ(Class(), "hdd");
   EXPECT_FALSE(table_.IsCold(chunk_, kNow));
-  EvictUntil(kNow + kHour);  // by a wrong clock
+  EvictUntil(kNow + kHour);  // a cutoff in the future, as a wrong clock could set it
   chunk_.set_changed_ns(kNow - kMinute + 1);
   EXPECT_EQ(Class(), "ssd") << "it may still be being written";
 }

@@ -1,4 +1,5 @@
-// The record in a real etcd, of Debian's etcd-server, as shoal-etcd runs it.
+// Tests the etcd record that says which metaserver is primary. Uses a real etcd (Debian's etcd-server), started by
+// shoal-etcd.
 #include <gtest/gtest.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -53,7 +54,7 @@ class StandbyEtcd : public testing::Test {
   }
 
   test::TempDir dir_;
-  // Longer than the address of a Unix socket may be.
+  // The path is deliberately longer than a Unix socket address may be, since etcd's sockets are in this directory.
   const EtcdDirectory directory_{dir_.path() + "/" + std::string(120, 'e')};
   std::unique_ptr<test::Process> supervisor_;
   Record first_{0, kTerm, 1, {1, 2, 3}, {{1, {"a", "a:1"}}, {2, {"b\xff", "b:1"}}, {3, {"c", "c:1"}}}};
@@ -63,12 +64,12 @@ class StandbyEtcd : public testing::Test {
 TEST_F(StandbyEtcd, ChangesOnlyWhatWasSeen) {
   EXPECT_EQ(first_.revision >> kRevisionBits, kEpoch);
   ExpectEqual(etcd_.Read(kEpoch), first_);
-  ExpectEqual(etcd_.Swap({0, kTerm, 2, {2}}), first_);  // there is one already
+  ExpectEqual(etcd_.Swap({0, kTerm, 2, {2}}), first_);  // revision 0 asks to create the record, but it exists
 
   const Result<Record> second = etcd_.Swap(Next(3));
   ASSERT_TRUE(second) << ToString(second.error());
   EXPECT_GT(second->revision, first_.revision);
-  ExpectEqual(etcd_.Swap(Next(2)), *second);  // too late
+  ExpectEqual(etcd_.Swap(Next(2)), *second);  // an outdated revision must change nothing
   ExpectEqual(etcd_.Read(kEpoch), *second);
 }
 
@@ -84,7 +85,8 @@ TEST_F(StandbyEtcd, AfterATimeoutItIsAskedAgain) {
   const pid_t pid = EtcdPid();
   ASSERT_GT(pid, 0);
   kill(pid, SIGSTOP);
-  // The signal wakes one thread, and the others work on until that one has had its turn.
+  // Wait until etcd has really stopped. SIGSTOP first wakes one thread, and the others keep working until that one has
+  // run.
   ASSERT_TRUE(test::Eventually([pid] {
     std::string stat;
     std::getline(std::ifstream("/proc/" + std::to_string(pid) + "/stat"), stat);
@@ -94,7 +96,7 @@ TEST_F(StandbyEtcd, AfterATimeoutItIsAskedAgain) {
   kill(pid, SIGCONT);
   ASSERT_FALSE(second);
   EXPECT_EQ(second.error().code, ErrorCode::kTimeout);
-  // Whether it was executed or not, the same question leads to the same record.
+  // Whether or not etcd executed the swap that timed out, repeating it must yield the same record.
   const Result<Record> again = etcd_.Swap(Next(2));
   ASSERT_TRUE(again) << ToString(again.error());
   EXPECT_GT(again->revision, first_.revision);
@@ -124,7 +126,8 @@ TEST_F(StandbyEtcd, ARefusalIsAnError) {
   EXPECT_FALSE(etcd_.Remove(12345));
 }
 
-// As Debian 13's etcd 3.5 answers, whichever is installed.
+// etcd 3.5 (Debian 13) marks a refusal only by the HTTP status, without an "error" field. A fake server gives such an
+// answer, so that the test does not depend on the installed version.
 TEST(StandbyEtcdClient, ARefusalIsKnownByItsStatus) {
   const test::TempDir dir;
   const EtcdDirectory directory(dir.path());

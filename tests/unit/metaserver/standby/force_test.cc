@@ -7,7 +7,8 @@
 namespace shoal::meta::standby {
 namespace {
 
-// The answer of one of the members a, b and c: in sync, and with all that its clients know of.
+// Returns the status of a healthy metaserver, number `self` of the three named a, b and c. It is in sync, and its log
+// has every transaction that clients have seen.
 MemberView SoundView(uint32_t self) {
   MemberView view;
   for (uint32_t id = 1; id <= 3; ++id) {
@@ -23,7 +24,8 @@ MemberView SoundView(uint32_t self) {
   return view;
 }
 
-// Member a is to be forced.
+// A case in which the operator wants to force metaserver a to become primary. The first `answering` of a, b and c
+// answer, with `change` applied to their status. The last three fields are the expected objection.
 struct ForceCase {
   uint32_t answering;
   bool others_are_gone;

@@ -32,7 +32,7 @@ std::unique_ptr<LogFile> MustOpen(Files& files, Position state, uint64_t max_byt
   return log ? std::move(*log) : nullptr;
 }
 
-// Whether it is the end of `whole`, with the same changes.
+// Returns whether the log `part` is a suffix of `whole`, with the same positions and contents.
 bool IsEndOf(const GroupLog& part, const GroupLog& whole) {
   if (part.end() != whole.end() || !whole.Has(part.base())) return false;
   const std::vector<Group> expected = whole.Next(part.base(), SIZE_MAX);
@@ -48,10 +48,12 @@ TEST(StandbyLogFile, BeginsWhereTheStateEnds) {
     ASSERT_NE(log, nullptr);
     EXPECT_EQ(log->found().end(), (Position{3, 70}));
     ASSERT_TRUE(log->Append({3, 70}, std::vector{MakeGroup({3, 71}), MakeGroup({3, 72})}));
-    ASSERT_TRUE(log->Append({3, 71}, std::vector{MakeGroup({4, 72})}));  // 3.72 could not be committed
+    // Term 4 replaces the uncommitted entry 72 of term 3.
+    ASSERT_TRUE(log->Append({3, 71}, std::vector{MakeGroup({4, 72})}));
   }
   EXPECT_EQ(MustOpen(files, {3, 71})->found().end(), (Position{4, 72}));
-  // The state was copied from another member.
+  // The database is ahead of the log, as after it was copied from another metaserver. The log must restart at the
+  // database's position.
   EXPECT_EQ(MustOpen(files, {5, 200})->found().end(), (Position{5, 200}));
   auto log = MustOpen(files, {5, 200});
   EXPECT_EQ(log->found().base(), (Position{5, 200}));
@@ -71,7 +73,7 @@ TEST(StandbyLogFile, RefusesWhatAPowerCutCantHaveDone) {
     ASSERT_TRUE(log->Forget({1, 20}));
     ASSERT_TRUE(log->Sync());
   }
-  EXPECT_EQ(WhyNot(files, {1, 2}), ErrorCode::kCorrupt);  // the state is older than the log
+  EXPECT_EQ(WhyNot(files, {1, 2}), ErrorCode::kCorrupt);  // the log no longer reaches back to the database's position
   const auto paths = files.Paths();
   ASSERT_GE(std::count_if(paths.begin(), paths.end(), [](auto& path) { return path.starts_with("/log/log."); }), 2);
   auto names = files.List(kDir);
@@ -96,7 +98,7 @@ TEST(StandbyLogFile, AFailureIsFinal) {
   EXPECT_FALSE(log->Append({1, 1}, std::vector{MakeGroup({1, 2})}));
 }
 
-// After each step the power may be cut: then the log is that after some step, and none before the last sync.
+// After a power cut, the log must be as it was after one of the appends since the last sync, or at that sync.
 TEST(StandbyLogFile, SurvivesPowerCuts) {
   std::mt19937_64 random(test::TestSeed());
   int damaged = 0, shorter = 0;
@@ -111,7 +113,7 @@ TEST(StandbyLogFile, SurvivesPowerCuts) {
     for (int life = 0; life < 4; ++life) {
       auto log = MustOpen(*files, state);
       ASSERT_NE(log, nullptr);
-      std::vector<GroupLog> steps = {whole};  // since the last sync
+      std::vector<GroupLog> steps = {whole};  // the log's states since the last sync
       const int count = 1 + static_cast<int>(random() % 40);
       for (int step = 0; step < count; ++step) {
         if (random() % 5 == 0) {
@@ -119,14 +121,14 @@ TEST(StandbyLogFile, SurvivesPowerCuts) {
           steps = {whole};
           continue;
         }
-        if (random() % 8 == 0 && steps.size() == 1) {  // all of it is durable
+        if (random() % 8 == 0 && steps.size() == 1) {  // trim the log only when all of it is synced
           const auto& groups = whole.groups();
           if (!groups.empty()) state = std::max(state, groups[random() % groups.size()].at);
           ASSERT_TRUE(log->Forget(state));
           continue;
         }
         Position after = whole.end();
-        if (random() % 6 == 0) {  // another primary
+        if (random() % 6 == 0) {  // a new primary takes over, and may replace entries that are not applied yet
           const std::vector<Group> open = whole.Next(state, SIZE_MAX);
           after = open.empty() ? state : open[random() % open.size()].at;
           ++term;

@@ -20,7 +20,8 @@ uint64_t FromEnvironment(const char* name, uint64_t otherwise) {
   return given ? std::strtoull(given, nullptr, 10) : otherwise;
 }
 
-// SHOAL_SEEDS=10000 for longer; SHOAL_SEEDS=1 SHOAL_SEED=N SHOAL_TRACE=1 shows one.
+// Simulates 200 random fault histories, in which no invariant may break. Set SHOAL_SEEDS=10000 for a longer run, or
+// SHOAL_SEEDS=1 SHOAL_SEED=N SHOAL_TRACE=1 to print the events of one.
 TEST(StandbyProtocol, KeepsWhatItPromises) {
   const uint64_t first = FromEnvironment("SHOAL_SEED", 1), count = FromEnvironment("SHOAL_SEEDS", 200);
   const bool trace = FromEnvironment("SHOAL_TRACE", 0) != 0;
@@ -42,7 +43,7 @@ TEST(StandbyProtocol, KeepsWhatItPromises) {
   printf("with one fault at a time nothing could be changed for at most %.1f s\n",
          std::chrono::duration<double>(all.longest_standstill).count());
   if (count < 100) return;
-  // It was tried what it is there for.
+  // Check that the simulations really reached the situations that they are meant to test.
   EXPECT_GT(all.answers, count * 200);
   EXPECT_GT(all.take_overs, count * 2);
   EXPECT_GT(all.copies, 0u);
@@ -68,8 +69,8 @@ TEST(StandbyProtocol, OneBadDiskAtATimeCostsNothing) {
   EXPECT_GT(all.appointments, 0u);
 }
 
-// The only member in sync loses power, and with it groups that were not synced. It appoints one that has more, but not
-// all: that one has had no power cut, and lacks those groups rightly.
+// With this seed, the only in-sync metaserver loses unsynced log entries in a power cut. It appoints as primary another
+// that has more of them, but not all. That loss is allowed, although the new primary has had no power cut itself.
 TEST(StandbyProtocol, ALossThatPowerCutsAllowMayShowOnlyInALaterTerm) {
   const Outcome outcome = Simulate({.seed = 7382});
   EXPECT_EQ(outcome.broken, "");
@@ -129,7 +130,7 @@ TEST(StandbyProtocol, AMemberGetsNoGroupsBeyondThoseThatAreForgotten) {
   EXPECT_TRUE(primary.peers().at(2).unknown == ack.matched);
 }
 
-// A rule, and a seed that shows what it is for.
+// A safety rule of the protocol, and a seed for which the simulation fails if that rule is disabled.
 struct Needed {
   Rule rule;
   const char* name;
@@ -137,8 +138,8 @@ struct Needed {
   bool bad_disks = false;
 };
 
-// Without any of the rules something goes wrong. Where the simulation has changed, it may be another seed: up to 3000
-// are tried from the given one on.
+// Disabling any one safety rule must make the simulation fail. A change to the simulation can alter which seed shows
+// that, so up to 3000 seeds are tried, starting at the listed one.
 TEST(StandbyProtocol, NeedsEachRule) {
   constexpr Needed kRules[] = {
       {Rule::kAllHaveIt, "kAllHaveIt", 1},

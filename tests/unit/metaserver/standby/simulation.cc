@@ -19,13 +19,13 @@ namespace shoal::meta::standby {
 namespace {
 
 constexpr int kMembers = 3, kClients = 3, kKeys = 12;
-constexpr int kEtcd = 0;  // places: etcd, members from 1 on, then clients
+constexpr int kEtcd = 0;  // network node numbers: etcd is 0, the metaservers start at 1, and the clients follow
 constexpr int kPlaces = 1 + kMembers + kClients;
-constexpr BootTime kCalm = 16s;  // at the end, without faults
+constexpr BootTime kCalm = 16s;  // the length of the final period without faults
 
 using Changes = std::shared_ptr<const std::string>;
 
-// What a client asks for. Operations are numbered; one that is asked again has its number.
+// A client's request. Each operation has a unique number, which stays the same when the request is retried.
 struct Request {
   enum Kind { kRead, kReadForCache, kChange, kDurableChange } kind = kRead;
   int client = 0, key = 0;
@@ -33,42 +33,44 @@ struct Request {
 };
 struct Answer {
   enum Kind { kDone, kNotHere, kNotNow } kind = kNotHere;
-  Position at;  // of the change, or of the state that was read
+  Position at;  // the log position of the change, or of the state that was read
 };
 
-// What is on a disk. Processes come and go.
+// The contents of a metaserver's disk, which outlive its process.
 struct Disk {
   uint64_t run = 0, term = 0;
-  std::vector<Write> file;  // the log, as it was written
+  std::vector<Write> file;  // the log file, as the sequence of writes to it
   size_t file_synced = 0;
-  std::vector<Group> state;  // all groups that were applied
+  std::vector<Group> state;  // the database, as the list of all log entries applied to it
   size_t state_synced = 0;
   bool power_was_cut = false;
-  bool damaged = false;  // the state
+  bool damaged = false;  // whether the database is damaged
 };
 
-// A machine with the process on it, and the little of a metaserver that the protocol needs.
+// A simulated machine: its disk, its metaserver process, and the minimum of request handling needed to exercise the
+// protocol.
 struct Machine : Disk {
   Member id = 0;
-  double rate = 1;  // of its clock
+  double rate = 1;  // the speed of this machine's clock relative to true time
   BootTime offset{};
   BootTime hangs_until{}, slow_until{}, free_at{}, sync_free_at{};
 
-  // Of the process.
+  // The state of the metaserver process.
   std::unique_ptr<Protocol> process;
   uint64_t life = 0;
   bool frozen = false;
-  std::vector<std::function<void()>> meanwhile;  // what happens when it goes on
+  // Events that arrived while the process was frozen; they run when it resumes.
+  std::vector<std::function<void()>> meanwhile;
 
-  // Of the primary.
+  // The state that a metaserver uses only while it is the primary.
   struct Waiting {
     Request request;
     Position at;
   };
   std::vector<Waiting> waiting;
-  std::map<uint64_t, Position> done;                  // operations
-  std::map<std::pair<int, int>, BootTime> in_caches;  // key and client: until then
-  Position view;                                      // the state that it works on
+  std::map<uint64_t, Position> done;                  // the log position of each executed change, by operation number
+  std::map<std::pair<int, int>, BootTime> in_caches;  // when each cache lease expires, by key and client
+  Position view;                                      // the position of the newest change, which may be uncommitted
 };
 
 struct Client {
@@ -76,10 +78,11 @@ struct Client {
   Request request;
   uint64_t attempt = 0;
   int target = 1;
-  Position floor;  // what was known to anybody when the operation began
+  Position floor;  // the newest log position that any client had seen when this operation began
   uint64_t history = 0;
   BootTime asked{};
-  std::map<int, std::pair<BootTime, Position>> cache;  // until when, and of which state
+  // By key: when the cache lease expires, and the log position that was read.
+  std::map<int, std::pair<BootTime, Position>> cache;
 };
 
 enum class Fault {
@@ -144,7 +147,7 @@ class World {
   Outcome Run();
 
  private:
-  // ---- chance and time ----
+  // ---- randomness and time ----
   double Chance() { return std::uniform_real_distribution<double>()(random_); }
   bool Chance(double p) { return Chance() < p; }
   int Pick(int n) { return static_cast<int>(random_() % static_cast<uint64_t>(n)); }
@@ -164,7 +167,9 @@ class World {
   BootTime Clock(const Machine& m) const {
     return m.offset + BootTime(static_cast<int64_t>(static_cast<double>(now_.count()) * m.rate));
   }
-  void On(Machine& m, uint64_t life, std::function<void()> what);  // when the process can
+  // Runs `what` in `m`'s process: now or, if the process is frozen, when it resumes. Does nothing if the process
+  // numbered `life` has ended.
+  void On(Machine& m, uint64_t life, std::function<void()> what);
   void Start(Machine& m);
   void Restart(Machine& m, bool power, BootTime after);
   void Ticks(Machine& m, uint64_t life);
@@ -207,34 +212,39 @@ class World {
   const Plan plan_;
   std::mt19937_64 random_;
   const bool single_;
-  bool spaced_ = false;  // time to get well between faults
+  bool spaced_ = false;  // whether the cluster gets time to recover between faults
   Outcome outcome_;
   BootTime now_{};
   std::priority_queue<Event> events_;
   uint64_t order_ = 0;
   bool calm_ = false;
-  BootTime quiet_until_{}, excused_until_{};  // clients change nothing; nobody has to go on
+  // Until `quiet_until_`, the primary refuses all requests. Time before `excused_until_` does not count as a
+  // standstill.
+  BootTime quiet_until_{}, excused_until_{};
   std::vector<Fault> kinds_;
 
   BootTime cut_[kPlaces][kPlaces] = {};
-  double lost_ = 0, slow_ = 0;  // messages
+  double lost_ = 0, slow_ = 0;  // the probabilities that a message is lost, and that it is delayed
   BootTime slowest_{};
 
   Record record_{1, 1, 1, {1, 2, 3}, {{1, {}}, {2, {}}, {3, {}}}};
   BootTime etcd_away_{}, etcd_slow_{};
-  bool ends_with_join_ = false;  // whoever led dies in the moment when somebody has come into sync
-  Member deaf_soon_ = 0;         // it hears nothing from the moment on when another one is primary
+  bool ends_with_join_ = false;  // kill the primary as soon as another metaserver joins the in-sync set
+  // Once etcd names another primary, this metaserver receives nothing from etcd or its peers for 1.5 s. 0 means none.
+  Member deaf_soon_ = 0;
 
   std::vector<Machine> machines_{kMembers + 1};
   std::vector<Client> clients_{kClients};
   uint64_t operations_ = 0;
 
-  std::vector<Group> history_;  // all that is committed
+  std::vector<Group> history_;  // all committed log entries, in order
   uint64_t leading_term_ = 0;
-  uint64_t doubtful_term_ = 0;  // the last that began in doubt, and has shown it
+  // The latest term whose primary may have lost log entries, and which has taken effect: that primary has begun to
+  // serve, or its entry has replaced committed ones.
+  uint64_t doubtful_term_ = 0;
   std::set<uint64_t> begun_in_doubt_;
-  uint64_t histories_ = 0;          // how often some of it was lost
-  Position known_, known_durable_;  // the newest that any client has seen
+  uint64_t histories_ = 0;          // how many times committed log entries have been lost
+  Position known_, known_durable_;  // the newest log positions that clients have seen, and seen confirmed as durable
   uint64_t answering_term_ = 0;
   BootTime last_answer_{}, last_change_{};
 };
@@ -285,7 +295,8 @@ void World::On(Machine& m, uint64_t life, std::function<void()> what) {
 void World::Start(Machine& m) {
   if (m.process) return;
   m.run += plan_.bad_disks ? 1 + random_() % kRunStep : 1;
-  m.power_was_cut |= plan_.bad_disks;  // as in a real metaserver, every start is in doubt
+  // With disk faults, assume at each start that log entries may have been lost, as a real metaserver does.
+  m.power_was_cut |= plan_.bad_disks;
   ++m.life;
   m.frozen = false;
   m.meanwhile.clear();
@@ -293,13 +304,14 @@ void World::Start(Machine& m) {
   const Position state = m.state.empty() ? Position{} : m.state.back().at;
   GroupLog log(m.file.empty() ? state : m.file.front().after);
   for (Write& write : m.file) {
-    write.number = 0;  // the new process counts from 1: a sync of these says nothing of its own
-    // As LogFile reads it. A write from before the state was copied may have reached the disk after that.
+    write.number = 0;  // the new process numbers its writes from 1, and must not take an old number for its own
+    // Rebuild the log as LogFile does. A write that began before the database was replaced by a copy may reach the disk
+    // afterwards, so start a new log wherever a write does not connect.
     if (!log.Has(write.after)) log = GroupLog(write.after);
     log.CutBehind(write.after);
     for (const Group& group : write.groups) log.Append(group);
   }
-  if (!log.Has(state)) {  // a power cut took more of the log than of the state
+  if (!log.Has(state)) {  // a power cut has left the log behind the database, so restart the log there
     m.file.clear();
     log = GroupLog(state);
   }
@@ -335,7 +347,8 @@ void World::Ticks(Machine& m, uint64_t life) {
   if (m.damaged) On(m, life, [this, &m] { GiveWay(m); });
 }
 
-// Does what the protocol asks for.
+// Performs the actions that `m`'s protocol has queued until none is left, then answers the client requests that are
+// ready.
 void World::Settle(Machine& m) {
   while (m.process) {
     const bool doubtful = m.process->in_doubt();
@@ -352,7 +365,8 @@ void World::Settle(Machine& m) {
           On(to, to.life, [this, &to, message] { to.process->Receive(message, Clock(to)); });
         });
       } else if (auto* write = std::get_if<Write>(&action)) {
-        // An old record may still name this member, while it follows the primary of a later term.
+        // Remember the terms begun by a primary that may have lost log entries. Compare the terms, because an outdated
+        // etcd record may still name this metaserver as primary while it follows a later one.
         if (leads_in_doubt && m.process->record().term == m.process->term()) begun_in_doubt_.insert(m.process->term());
         Do(m, *write);
       } else if (std::get_if<Sync>(&action)) {
@@ -369,7 +383,8 @@ void World::Settle(Machine& m) {
         Trace("member %u leads term %lu%s", m.id, m.process->term(), lead->in_doubt ? ", in doubt" : "");
         ++outcome_.take_overs;
         if (lead->in_doubt) doubtful_term_ = m.process->term();
-        if (m.process->term() > leading_term_) {  // else it has slept, and nobody hears it
+        // Skip a primary that begins to serve only after a later term has one: nobody follows it.
+        if (m.process->term() > leading_term_) {
           leading_term_ = m.process->term();
           if (m.state.size() < history_.size() && !Lose(m, m.state.size(), lead->in_doubt)) return;
         }
@@ -403,7 +418,7 @@ void World::Do(Machine& m, Write& write) {
 }
 
 void World::SyncLog(Machine& m) {
-  // After the writes before it, beside those that follow.
+  // The sync starts when the earlier writes have finished, and runs in parallel with later ones.
   At(std::max(m.free_at, now_), [this, &m, life = m.life] {
     if (m.life != life || !m.process || m.file.empty()) return;
     m.sync_free_at = std::max({m.sync_free_at, now_, m.hangs_until}) + Between(1ms, m.slow_until > now_ ? 800ms : 20ms);
@@ -431,13 +446,16 @@ void World::Do(Machine& m, const KeepTerm& keep) {
 void World::Do(Machine& m, const Apply& apply, bool doubtful) {
   for (const Group& group : m.process->log().Next(m.state.empty() ? Position{} : m.state.back().at, 1u << 30)) {
     if (group.at > apply.through) break;
-    if (m.process->term() < doubtful_term_) {  // what was lost elsewhere is still committed here; nobody hears of it
+    // This metaserver is still in a term from before a loss of log entries, so it may apply entries that the others
+    // have lost. No client sees them, so don't compare them with the history.
+    if (m.process->term() < doubtful_term_) {
       m.state.push_back(group);
       continue;
     }
     const size_t index = m.state.size();
     if (index < history_.size() && history_[index].changes != group.changes) {
-      // Who began a term in doubt may never have served: the loss then shows when a successor commits its group.
+      // A primary that began its term with lost log entries may never have served. The loss then shows only now, when a
+      // successor commits that primary's entry, and is judged as that primary's.
       const bool inherited = begun_in_doubt_.contains(group.at.term);
       if (!Lose(m, index, doubtful || inherited)) return;
       if (inherited) doubtful_term_ = std::max(doubtful_term_, group.at.term);
@@ -448,12 +466,14 @@ void World::Do(Machine& m, const Apply& apply, bool doubtful) {
   if (m.state.empty() || m.state.back().at != apply.through) Broken("member %u applies what it does not have", m.id);
 }
 
-// A new primary does not have all of the history. After some power cuts that may be.
+// Handles the discovery that the new primary `m` has only the first `left` committed log entries. That is allowed only
+// if it may have lost entries in a power cut (`doubtful`), faults may overlap, and no lost entry was acknowledged as
+// durable. Returns false if an invariant is broken.
 bool World::Lose(Machine& m, size_t left, bool doubtful) {
   const Position end = left == 0 ? Position{} : history_[left - 1].at;
   const auto is_change = [](const Group& group) { return !group.changes->empty(); };
   if (plan_.bad_disks && std::none_of(history_.begin() + static_cast<ptrdiff_t>(left), history_.end(), is_change)) {
-    history_.resize(left);  // the last one has begun a term alone, and done nothing in it
+    history_.resize(left);  // only empty entries, which begin a term, are lost, so no change is missing
     return true;
   }
   if (!doubtful || single_) {
@@ -476,7 +496,7 @@ void World::Do(Machine& m, const CopyState& copy) {
   Trace("member %u copies the state of %u", m.id, from.id);
   const uint64_t life = m.life, term = copy.term;
   const BootTime takes = Between(10ms, 2s);
-  // The database of a primary may lag behind its log.
+  // A primary's database may lag behind its log, so sometimes leave the last two entries out of the copy.
   const size_t most = plan_.bad_disks && Chance(0.3) ? std::max<size_t>(from.state.size(), 3) - 2 : SIZE_MAX;
   After(takes / 2, [this, &m, &from, life, term, takes, most, keep = copy.keep] {
     std::optional<std::vector<Group>> state;
@@ -504,7 +524,8 @@ void World::Do(Machine& m, const CopyState& copy) {
 void World::NoteSwap(const Record& next) {
   if (!record_.in_sync.contains(next.primary)) {
     ++outcome_.appointments;
-    machines_[next.primary].power_was_cut = true;  // it inherits the doubt, also over a restart
+    // An appointed primary may lack committed entries too, and must still assume so after a restart.
+    machines_[next.primary].power_was_cut = true;
   }
   for (const Member member : next.in_sync) {
     if (record_.in_sync.contains(member) || member == next.primary) continue;
@@ -548,7 +569,7 @@ void World::Etcd(Machine& m, std::optional<Record> swap) {
       });
     };
     if (etcd_away_ > now_) {
-      if (Chance(0.3)) At(etcd_away_, execute);  // it was in the queue
+      if (Chance(0.3)) At(etcd_away_, execute);  // the request was queued, and runs when etcd is back
     } else if (etcd_slow_ > now_) {
       After(Between(0s, 4s), execute);
     } else {
@@ -576,7 +597,8 @@ void World::Serve(Machine& m, const Request& request, uint64_t attempt) {
       if (now < m.process->no_changes_before()) return refuse(Answer::kNotNow);
       for (int client = 0; client < kClients; ++client) {
         if (client == request.client || m.in_caches[{request.key, client}] <= now) continue;
-        last_answer_ = last_change_ = now_;  // the primary is at work: it waits for the client, not for the protocol
+        // Waiting for another client's cache lease to expire does not count as a standstill of the protocol.
+        last_answer_ = last_change_ = now_;
         return refuse(Answer::kNotNow);
       }
       const uint64_t txn = m.process->log().end().txn + 1;
@@ -590,7 +612,8 @@ void World::Serve(Machine& m, const Request& request, uint64_t attempt) {
   m.waiting.push_back({request, at});
 }
 
-// What may be answered.
+// Answers the waiting requests whose log position is committed, and also synced if the request asks for that. Does
+// nothing unless `m` is a primary with a valid lease.
 void World::AnswerAll(Machine& m) {
   if (m.waiting.empty() || !m.process->MayAnswer(Clock(m))) return;
   std::erase_if(m.waiting, [&](const Machine::Waiting& waiting) {
@@ -683,7 +706,8 @@ void World::OnAnswer(int client, uint64_t attempt, const Answer& answer) {
 
 // ---- faults ----
 
-// Seeds differ in what goes wrong, so that some have much of what rarely meets.
+// Returns the kinds of fault that this simulation injects. Some seeds use only a few kinds, so that combinations that
+// would otherwise be rare occur often.
 std::vector<Fault> World::Kinds() {
   using enum Fault;
   const std::vector<Fault> alone = {kKill,     kPower,    kFreeze,   kOneWay,  kCutOff,   kDiskHangs,
@@ -816,21 +840,24 @@ void World::Break() {
 
 // ---- bad disks ----
 
-// While no process runs. A copy of a running member is as its disk after a power cut.
+// Replaces the contents of `m`'s disk by `disk`. Does nothing while `m`'s process runs. A copy taken from a running
+// metaserver stands for its disk after a power cut.
 void World::PutBack(Machine& m, Disk disk) {
   if (m.process) return;
   Trace("member %u has a disk with %zu groups in its state instead of %zu", m.id, disk.state.size(), m.state.size());
   static_cast<Disk&>(m) = std::move(disk);
 }
 
-// The database can't be opened: what the log has is all that is known.
+// Simulates a database that can't be opened: marks it as damaged, and discards its entries from the start of the log
+// on, so that only the log has them. Does nothing while `m`'s process runs.
 void World::LoseState(Machine& m) {
   if (m.process) return;
   m.damaged = true;
   if (!m.file.empty()) std::erase_if(m.state, [&m](const Group& group) { return group.at > m.file.front().after; });
 }
 
-// As the node of a damaged member does.
+// If `m` is the primary, makes it hand over to another in-sync metaserver, as a real one does when its database is
+// damaged.
 void World::GiveWay(Machine& m) {
   if (!m.process->serves()) return;
   for (const Member other : m.process->record().in_sync) {
@@ -838,7 +865,8 @@ void World::GiveWay(Machine& m) {
   }
 }
 
-// Gives how long it lasts. One fault at a time: all are in sync before.
+// Injects the disk fault `kind` on `m`, and returns how long it lasts. Does nothing unless all metaservers are in sync,
+// so that faults don't overlap, and enough time is left to recover.
 BootTime World::BreakDisk(Fault kind, Machine& m, BootTime lasts) {
   const BootTime left = std::chrono::seconds(plan_.seconds) - kCalm - now_;
   if (record_.in_sync.size() != kMembers || left < (kind == Fault::kLastIsHarmed ? 30s : 12s)) return {};
@@ -856,7 +884,8 @@ BootTime World::BreakDisk(Fault kind, Machine& m, BootTime lasts) {
     On(m, m.life, [&m] { m.process->Damaged(); });
     return lasts;
   }
-  if (kind == Fault::kDiskFails) m.hangs_until = now_ + lasts;  // it takes nothing more, until the process gives up
+  // The disk completes no more writes until the process is restarted.
+  if (kind == Fault::kDiskFails) m.hangs_until = now_ + lasts;
   After(kind == Fault::kDiskFails ? lasts : 0s, [this, kind, &m, lasts] {
     Restart(m, kind == Fault::kDiskFails, lasts);
     if (kind == Fault::kBlankDisk) PutBack(m, {});
@@ -865,12 +894,14 @@ BootTime World::BreakDisk(Fault kind, Machine& m, BootTime lasts) {
   return 2 * lasts;
 }
 
-// One of the others may come back much later than the rest.
+// Stops the three metaservers one after another, and then damages, blanks or rolls back the disk of `last`, which stops
+// last. One of the other two may return much later than the rest. Returns how long the fault lasts.
 BootTime World::StopAllAndHarm(Machine& last) {
   Machine& first = machines_[1 + (last.id + static_cast<Member>(Pick(2))) % kMembers];
   Machine& second = machines_[6 - last.id - first.id];
   const bool damage = Chance(0.3);
-  // With damage its log still has what it has done alone. Else that is nothing.
+  // If only its database is damaged, `last` keeps in its log what it committed while it ran alone. Otherwise it loses
+  // that, so it must commit no change then: either requests are refused (`quiet`) or etcd is down.
   const bool quiet = !damage && Chance(0.5);
   const BootTime back = 14s, late = Chance(0.5) ? Between(0s, 1s) : 12s;
   const bool second_is_late = Chance(0.7);
@@ -888,7 +919,7 @@ BootTime World::StopAllAndHarm(Machine& last) {
   return back + late + 5s;
 }
 
-// As a node answers STANDBY_STATUS.
+// Returns the status of `m`, with the basic fields of a real metaserver's answer to STANDBY_STATUS.
 MemberView World::ViewOf(Machine& m) {
   MemberView view;
   view.status.set_self(m.id);
@@ -903,7 +934,8 @@ MemberView World::ViewOf(Machine& m) {
   return view;
 }
 
-// While all members answer, one that `standby force` would accept has all that was acknowledged.
+// Checks that each metaserver that `standby force` would accept as primary has all acknowledged changes. Does nothing
+// unless all metaservers are running and not frozen.
 void World::CheckForce() {
   std::vector<MemberView> views;
   for (Member id = 1; id <= kMembers; ++id) {
@@ -960,11 +992,11 @@ Outcome World::Run() {
       end = std::max({end, m.free_at + kCalm, m.sync_free_at + kCalm});  // a slow disk may have much left to do
     }
   });
-  // Every two seconds a metaserver syncs by itself.
+  // Every two seconds, each metaserver syncs its log without being asked, as a real one does.
   std::function<void()> sync = [this, &sync] {
     for (Machine& m : machines_) {
       if (m.process && !m.frozen) SyncLog(m);
-      // Who was removed joins again.
+      // If a fault has removed this metaserver from the record in etcd, ask the primary to add it again.
       Machine& primary = machines_[record_.primary];
       if (m.id != 0 && !record_.members.contains(m.id))
         On(primary, primary.life,

@@ -1,4 +1,5 @@
-// Three metaservers, etcd and their clients in simulated time, with faults, and what must always hold.
+// Simulates three metaservers, etcd and clients in virtual time, injects faults, and checks the invariants of the
+// replication protocol.
 #pragma once
 
 #include <cstdint>
@@ -8,31 +9,32 @@
 
 namespace shoal::meta::standby {
 
-// What is simulated. A plain value.
+// The parameters of one simulation.
 struct Plan {
   uint64_t seed = 1;
   int seconds = 60;
   Rule left_out = Rule::kNone;
-  bool caches_from_answer = false;  // clients count their leases from the answer, not from the request: too long
-  bool bad_disks = false;           // blank disks, older copies, failing disks and damage, one at a time
-  bool trace = false;               // tell on stdout what happens
+  // Injects a bug: clients count a cache lease from the answer instead of the request, and so use it for too long.
+  bool caches_from_answer = false;
+  bool bad_disks = false;  // inject disk faults, one at a time: blank, rolled back, failing or damaged
+  bool trace = false;      // print each event to stdout
 };
 
-// What came of it. A plain value.
+// The result and statistics of one simulation.
 struct Outcome {
-  std::string broken;  // the first thing that must not be, with its time; empty: all was well
+  std::string broken;  // the first violated invariant, with its time; empty if there was none
   uint64_t answers = 0;
   uint64_t take_overs = 0;
   uint64_t faults = 0;
-  uint64_t copies = 0;            // of the state
-  uint64_t lost_histories = 0;    // after power cuts of all that had the newest
-  uint64_t appointments = 0;      // of a member that was not in sync
-  uint64_t objections = 0;        // to forcing a member
-  BootTime longest_standstill{};  // without a change, with one fault at a time
+  uint64_t copies = 0;            // times that a metaserver began to copy another's database
+  uint64_t lost_histories = 0;    // times that power cuts lost committed log entries
+  uint64_t appointments = 0;      // times that a metaserver that was not in sync was made primary
+  uint64_t objections = 0;        // times that `standby force` would have refused a metaserver
+  BootTime longest_standstill{};  // longest time without a successful change; measured only with one fault at a time
 };
 
-// Seeds that are divisible by three have one fault at a time: then nothing is ever lost, and somebody soon goes on.
-// The others have any number at once.
+// Runs one simulation. If the seed is divisible by three or `bad_disks` is set, faults come one at a time: then no
+// committed change may be lost, and changes must resume within 7 s. Otherwise faults may overlap.
 Outcome Simulate(const Plan& plan);
 
 }  // namespace shoal::meta::standby

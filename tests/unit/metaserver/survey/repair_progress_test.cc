@@ -7,7 +7,7 @@
 namespace shoal::meta {
 namespace {
 
-// A repair of 100 copies of a megabyte each, ten a second.
+// Simulates a repair that makes one 1 MiB copy in each tick of 100 ms.
 class RepairProgressTest : public ::testing::Test {
  protected:
   void Tick(bool working = true) {
@@ -21,12 +21,12 @@ class RepairProgressTest : public ::testing::Test {
     return filled;
   }
   RepairProgress::Time now_{1h};
-  Amount made_{1ull << 40, 5000};  // before
+  Amount made_{1ull << 40, 5000};  // running totals of copies; they start with those of earlier repairs
   RepairProgress progress_;
 };
 
 TEST_F(RepairProgressTest, TheTotalStaysAndTheEndIsKnownSoon) {
-  for (int i = 0; i < 600; ++i) Tick(false);  // a long time of nothing is no part of its speed
+  for (int i = 0; i < 600; ++i) Tick(false);  // an idle minute before the repair must not lower its measured speed
   progress_.Tick(now_, made_, true);
   for (int i = 1; i < 100; ++i) {
     Tick();
