@@ -1,4 +1,5 @@
-// What happens at the edge of a key's root: in answers, when things cross it, and when a client comes back.
+// Tests the boundary of the directory to which a client key is confined: what answers reveal, what happens when files
+// are moved or linked across it, and what a reconnecting client may claim.
 #include "common/proto/lease.pb.h"
 #include "tests/unit/tenants/tenants.h"
 
@@ -107,7 +108,8 @@ TEST_F(TenantEdges, WhatLeavesIsOutOfReachEvenIfOpen) {
   EXPECT_EQ(Code(*tenant_, pb::SET_LOCK, lock), "OK");
   EXPECT_FALSE(IsLocked(file));
 
-  // Nor does the trash lead to a file that lives on outside.
+  // If a file's last name inside the key's directory goes to the trash while the file keeps a name outside, the tenant
+  // must lose access to it.
   ASSERT_EQ(Link(admin_, ours_.file, theirs_.top, "out"), "OK");
   EXPECT_TRUE(Reaches(*tenant_, ours_.file));
   Unlink(admin_, ours_.volume, "file");

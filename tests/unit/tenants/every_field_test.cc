@@ -1,5 +1,6 @@
-// Every request that names an inode or a snapshot outside a key's root is refused. Methods and fields are found by
-// reflection: a new number counts as an inode until request_fields.h says otherwise.
+// Tests that a client whose key is confined to a directory can't use an inode or snapshot outside it in any request.
+// Methods and fields are found by reflection, so a new integer field is tested as an inode unless request_fields.h
+// lists it.
 #include "common/rpc/methods.h"
 #include "tests/unit/metaserver/harness.h"
 #include "tests/unit/metaserver/request_fields.h"
@@ -11,7 +12,8 @@ namespace {
 using meta::FieldPath;
 using AnyMessage = google::protobuf::Message;
 
-// Where an inode outside is ignored, as a deleted one is.
+// The fields in which an inode outside the key's directory does not get the request refused, but is treated like a
+// deleted inode.
 const std::set<std::string> kIgnoredOutside = {"AcquireLeaseRequest.alone",  "BlameRequest.inode",
                                                "BlameRequest.parent",        "GetAreasRequest.after",
                                                "KeepAliveRequest.released",  "ReleaseRequest.inodes",
@@ -20,7 +22,8 @@ const std::set<std::string> kIgnoredOutside = {"AcquireLeaseRequest.alone",  "Bl
                                                "ReturnLocksRequest.file",    "ReturnLocksRequest.locks.inode",
                                                "UnlinkRequest.inode",        "ReleaseRequest.written",
                                                "SetAttrRequest.atimes.inode"};
-// edges_test.cc has these.
+// The fields in which a reconnecting client claims open files, leases and locks. They are tested in edges_test.cc
+// instead.
 const std::set<std::string> kClaims = {"OpenSessionRequest.open_inodes", "OpenSessionRequest.shared",
                                        "OpenSessionRequest.exclusive", "OpenSessionRequest.locks.inode"};
 
@@ -48,7 +51,8 @@ class EveryField : public Tenants {
     EXPECT_EQ(Outside(), before);
   }
 
-  // The answer to a request in which all but this number is the tenant's own.
+  // Sends a request as the tenant, with the field at `path` set to `number` and the other fields naming the tenant's
+  // own files. Returns the response or error as text that can be compared between calls.
   std::string Answer(pb::Method method, meta::Call& call, const FieldPath& path, uint64_t number,
                      uint64_t snapshot = 0) {
     AnyMessage& request = meta::RequestOf(call);
@@ -67,17 +71,18 @@ class EveryField : public Tenants {
     if (pb::Caller* caller = call.mutable_caller()) {
       caller->set_session(tenant_->session);
       caller->set_snapshot(snapshot);
-      caller->set_root(kRootInode.value);  // the key's counts
+      caller->set_root(kRootInode.value);  // claims the whole tree; the key's root must override this
       caller->set_late(true);              // CREATE and MKDIR then look at an inode that exists
     }
-    if (auto* loan = dynamic_cast<pb::LendKeyRequest*>(&request)) {  // only for a user, and for the whole root
+    // Keys are lent only to users other than root, and only for the lending key's whole directory.
+    if (auto* loan = dynamic_cast<pb::LendKeyRequest*>(&request)) {
       loan->mutable_caller()->set_uid(1000);
       loan->set_inode(ours_.top);
     }
     meta::PutNumber(&request, path, number);
     const Status done = tenant_->AskAny(method, request, &call.response());
-    if (done && method == pb::KEEP_ALIVE) return "OK";  // it tells the time
-    if (done && method == pb::LEND_KEY) return "OK";    // each key is another
+    if (done && method == pb::KEEP_ALIVE) return "OK";  // the response has the time, so it can't be compared
+    if (done && method == pb::LEND_KEY) return "OK";    // each response has a different key, so it can't be compared
     if (done) return "OK " + dynamic_cast<AnyMessage&>(call.response()).ShortDebugString();
     std::string text = done.error().message + " ";
     const std::string hex = fmt::format(" {:x} ", number);
@@ -121,7 +126,8 @@ TEST_F(EveryField, InodesOutsideLookDeleted) {
   EXPECT_GE(refused, 45);
 }
 
-// Else the test above could pass because of another field.
+// Requests that name only the tenant's own files must pass the access check. Otherwise InodesOutsideLookDeleted could
+// pass because a field other than the tested one causes the refusal.
 TEST_F(EveryField, TheSameRequestsAreAdmittedInside) {
   meta::Harness prototypes(meta::MakeChunkService);
   prototypes.Start();

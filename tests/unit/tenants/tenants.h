@@ -1,4 +1,5 @@
-// Two equal trees in a cluster in this process, and a key whose root is one of them.
+// A test fixture with an in-process cluster, two identical directory trees, and a client key that is confined to one of
+// them.
 #pragma once
 
 #include "common/proto/areas.pb.h"
@@ -10,13 +11,14 @@
 
 namespace shoal::test {
 
-// All requests come from connections without caches, so each answer is the metaserver's.
+// Sets up the trees /ours and /theirs, a tenant whose key is confined to /ours, and an unrestricted admin. Both use raw
+// connections without caches, so each answer comes from the metaserver.
 class Tenants : public testing::Test {
  protected:
-  // /top/volume/{file,symlink,popular}, with a snapshot of the volume.
+  // The inode numbers of one tree, `top`/volume/{file,symlink,popular}, and the number of a snapshot of `volume`.
   struct Tree {
     uint64_t top, volume, file, symlink;
-    uint64_t popular;  // has too many names to know its directories
+    uint64_t popular;  // a file with so many hard links that its record no longer lists its parent directories
     uint64_t orphan, unnamed, trashed;
     uint64_t snapshot;
   };

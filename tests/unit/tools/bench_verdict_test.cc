@@ -1,4 +1,4 @@
-// From counters to what `shoal bench` names as the limit.
+// Tests how `shoal bench` determines the bottleneck from the measured counters.
 #include <gtest/gtest.h>
 
 #include <filesystem>
@@ -10,7 +10,8 @@
 namespace shoal::cli::bench {
 namespace {
 
-// An operation takes 10 ms.
+// Returns the measurements of a run with the given resource `uses`. Its 8 jobs did 1600 operations in 2 s, so each took
+// 10 ms.
 Evidence RowWith(std::vector<Use> uses) {
   return {.seconds = 2, .jobs = 8, .operations = 1600, .uses = std::move(uses)};
 }

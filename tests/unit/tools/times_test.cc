@@ -13,7 +13,7 @@ namespace {
 
 constexpr int64_t kNs = 1'000'000'000;
 
-// In this machine's time zone.
+// Returns the given local time in December 2026, in nanoseconds since 1970.
 int64_t December(int day, int hour, int minute) {
   tm parts{.tm_min = minute, .tm_hour = hour, .tm_mday = day, .tm_mon = 11, .tm_year = 126, .tm_isdst = -1};
   return mktime(&parts) * kNs;
@@ -53,7 +53,7 @@ TEST(Times, OfEventsAreAnAgeOrATimeAsItIsPrinted) {
     EXPECT_FALSE(ParseTime(bad, TimeUse::kEvents, now)) << bad;
 }
 
-// In central Europe, at noon of 1 March 2027.
+// Parses times in the Central European time zone, with the current time fixed at noon on 1 March 2027.
 class TimesInEurope : public testing::Test {
  protected:
   TimesInEurope() {
@@ -64,7 +64,7 @@ class TimesInEurope : public testing::Test {
     unsetenv("TZ");
     tzset();
   }
-  // In UTC, or why not.
+  // Parses `text`, and returns the time formatted in UTC, or the error message.
   static std::string Read(const std::string& text, TimeUse use = TimeUse::kExpiry) {
     constexpr int64_t kNow = 1'803'898'800, kSecond = 1'000'000'000;
     const auto until = ParseTime(text, use, kNow * kSecond);
@@ -116,7 +116,9 @@ TEST_F(TimesInEurope, ExpiryIsNotGuessed) {
 
 TEST_F(TimesInEurope, EachUseHasItsMeaning) {
   struct Row {
-    std::string text, past, events, expiry;  // in UTC; empty: refused; "=": as the one before
+    // `past`, `events` and `expiry` are the expected UTC times for each TimeUse. Empty means that `text` is refused,
+    // and "=" means the same as in the previous column.
+    std::string text, past, events, expiry;
   };
   const Row rows[] = {
       {"12h", "2027-02-28 23:00:00", "=", "2027-03-01 23:00:00"},

@@ -5,7 +5,8 @@
 namespace shoal::cli {
 namespace {
 
-// Paths that end in a slash are directories; files have ten bytes. All below the top level lost their directory.
+// Adds `paths` to a trash listing, and returns its rows as "path names bytes;". A path that ends in a slash is a
+// directory, and each file has ten bytes. Entries below the top level are counted in their directory's row.
 std::string FoldedRows(const std::vector<std::string>& paths) {
   TrashRows rows;
   for (const std::string& path : paths) {
