@@ -1,4 +1,5 @@
-// What a data directory remembers of itself, through kills, power cuts and copies.
+// Tests the records by which a chunkserver notices that its data directory, or a replica file, was replaced by an older
+// copy. They must survive kills and power cuts, and raise no false alarms.
 #include <gtest/gtest.h>
 
 #include "chunkserver/store/store.h"
@@ -22,7 +23,7 @@ class HistoryTest : public testing::Test {
     ASSERT_TRUE(store_->CreateFile(*made).has_value());
     Write("one", 1);
   }
-  // Another process, on these files.
+  // Simulates a restart of the chunkserver: replaces the store with a new one that runs on `files`.
   void Start(std::unique_ptr<test::FakeFiles> files) {
     store_.reset();
     files_ = std::move(files);
@@ -39,7 +40,8 @@ class HistoryTest : public testing::Test {
     EXPECT_TRUE(store_->Load(found).has_value());
     return found;
   }
-  // As the chain does it, and synced.
+  // Writes `bytes` at offset 0 of the replica as write number `number`, records the write in the history file as a
+  // chunkserver would, and syncs the replica.
   void Write(const std::string& bytes, uint64_t number) {
     const std::shared_ptr<Replica> target = replica();
     WriteOperation write;
@@ -110,7 +112,7 @@ TEST_F(HistoryTest, AReplicaThatWasTouchedAfterASnapshotIsNotTrusted) {
   EXPECT_FALSE(replica()->suspect());
   store_->DoubtTouched(disk(), kChunk);
   EXPECT_TRUE(replica()->suspect());
-  Start(std::move(dirty));  // as after any kill
+  Start(std::move(dirty));  // This copy still has regions flagged as being written, as after any kill of the server.
   store_->DoubtTouched(disk(), kChunk);
   EXPECT_FALSE(replica()->suspect());
   EXPECT_TRUE(replica()->all_in_doubt());
@@ -131,18 +133,22 @@ TEST_F(HistoryTest, AClosedFileThatIsWrittenOverIsSuspectWithoutANote) {
   const std::string old = files_->Content(path, 0, replica()->file()->file().Size().value_or(0));
   Write("two", 2);
   MakeClean();
-  history().Wrote({ChunkId{kChunk.value + LastWrite::kPlaces}, kInstance}, ChunkVersion{1}, {});  // takes its place
+  // Overwrite the history file's record of the replica's last write, by recording a write to another chunk that maps to
+  // the same entry.
+  history().Wrote({ChunkId{kChunk.value + LastWrite::kPlaces}, kInstance}, ChunkVersion{1}, {});
   std::unique_ptr<test::FakeFiles> newer = files_->Copy();
   auto put_back = [&] {
     auto file = files_->Open(path, Files::Mode::kReadWrite);
     ASSERT_TRUE(file && (*file)->Write(0, {reinterpret_cast<const uint8_t*>(old.data()), old.size()}));
   };
-  for (uint64_t other = 100; store_->Find(kChunk, kInstance)->file(); ++other) {  // until it is closed for them
+  // Create other replicas until this one's file is evicted from the cache of open files.
+  for (uint64_t other = 100; store_->Find(kChunk, kInstance)->file(); ++other) {
     ASSERT_TRUE(store_->CreateFile(*store_->FindOrCreate(ChunkId{other}, kInstance, ChunkVersion{1}, disk())));
   }
   put_back();
   EXPECT_TRUE(replica()->suspect());
-  Start(std::move(newer));  // which has only read its header
+  // The old copy must also be noticed by a restarted server that had read only the replica's header.
+  Start(std::move(newer));
   put_back();
   EXPECT_TRUE(replica()->suspect());
 }

@@ -1,4 +1,5 @@
-// The index in memory and in DIR/index: what a replica costs, what a start reads, and which disk gets a new replica.
+// Tests a chunkserver's index of replicas, in memory and in the file DIR/index: the memory used per replica, the reads
+// needed at startup, and the choice of a disk for a new replica.
 #include <gtest/gtest.h>
 #include <malloc.h>
 
@@ -20,7 +21,8 @@ TEST(ReplicaIndexTest, IsLikeASortedMap) {
   std::map<ReplicaIndex::Name, ChunkVersion> model;
   for (uint32_t step = 1; step <= 30000; ++step) {
     const ReplicaIndex::Name name{ChunkId{random() % 1500}, InstanceId{random() % 2}};
-    const bool stays = random() % 10 < (step / 10000 == 1 ? 0 : 8);  // it grows, empties, and grows again
+    // The index grows for the first 10,000 steps, is emptied during the next 10,000, and then grows again.
+    const bool stays = random() % 10 < (step / 10000 == 1 ? 0 : 8);
     ASSERT_EQ(index.Has(name), model.contains(name));
     index.Change(name, [&](IndexEntry& entry) {
       entry.listed = stays;
@@ -46,10 +48,12 @@ class IndexTest : public testing::Test {
   static constexpr uint64_t kGiB = 1 << 30;
 
   void SetUp() override {
-    files_->clock_ns = 1000;  // long ago
+    // Give the files timestamps in 1970, because a recently changed file is left out of the saved index.
+    files_->clock_ns = 1000;
     Start();
   }
-  // Another process, on `files` if they are given. Counts the reads of replica files and packs.
+  // Simulates a restart of the chunkserver, on `files` if given. From then on, reads_ counts the reads of replica files
+  // and of packs (files that hold many small replicas).
   void Start(std::unique_ptr<test::FakeFiles> files = nullptr) {
     store_.reset();
     if (files) files_ = std::move(files);
@@ -88,7 +92,7 @@ class IndexTest : public testing::Test {
     return replica.Admit(
         ticket, write, {}, [](bool) { return Status(); }, [](const Status&) {});
   }
-  // As the head of a chain does it, and synced.
+  // Writes 8 bytes at offset 0 of the replica, as the first server of a write chain would, and syncs the replica.
   void Write(const std::shared_ptr<Replica>& replica, uint64_t write_id) {
     WriteOperation write;
     write.ranges = {{0, sizeof write_id}};
@@ -104,7 +108,8 @@ class IndexTest : public testing::Test {
     replica->Edited();
     ASSERT_TRUE(store_->syncer().Sync(replica));
   }
-  // Written, synced and clean.
+  // Creates replicas of chunks [first, end) on disk number `on`. Each is written and synced, and has no regions left
+  // flagged as being written.
   void Make(uint64_t first, uint64_t end, bool packed = false, size_t on = 0) {
     for (uint64_t chunk = first; chunk < end; ++chunk) {
       const std::shared_ptr<Replica> replica = *store_->FindOrCreate(ChunkId{chunk}, kOne, ChunkVersion{1}, disk(on));
@@ -126,13 +131,15 @@ class IndexTest : public testing::Test {
     const auto file = files_->Open(path, Files::Mode::kReadWrite);
     ASSERT_TRUE(file && (*file)->Write(0, {reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size()}));
   }
-  // All that the metaserver hears: the used bytes, and a digest of the list.
+  // Returns a summary of what the metaserver is told: the first disk's used bytes, and a checksum of the list of
+  // replicas.
   std::pair<uint64_t, uint64_t> Inventory() {
     std::string all;
     for (const pb::ReplicaReport& report : store_->ListFrom(ChunkId(), SIZE_MAX)) all += report.SerializeAsString();
     return {disk().Report().used_bytes(), Checksum(all)};
   }
-  // Whether its Replica goes, once others have taken its place among the open files.
+  // Returns whether the chunk's Replica object is freed once 40 new replicas have pushed it out of the cache of open
+  // files.
   bool IsReleased(uint64_t chunk) {
     const std::weak_ptr<Replica> watched = store_->Find(ChunkId{chunk}, kOne);
     Make(filler_, filler_ + 40);
@@ -156,7 +163,7 @@ class IndexTest : public testing::Test {
   Metrics registry_;
   ChunkMetrics metrics_{registry_};
   std::atomic<int> reads_{0}, reports_{0};
-  std::optional<std::vector<int64_t>> heaps_;  // if set: the Heap at each read of a pack
+  std::optional<std::vector<int64_t>> heaps_;  // if set, gets the heap size in bytes at each read of a pack file
   std::unique_ptr<ReplicaStore> store_;
 };
 
@@ -168,7 +175,8 @@ TEST_F(IndexTest, AWrittenReplicaTakesAHundredBytesAtMost) {
     Make(1, count + 1, packed);
     store_->ReleaseIdle();
     const int64_t with = Heap();
-    // A thread that ends gives back the freed memory that it had kept for itself.
+    // Destroy the store on a temporary thread. malloc caches freed memory per thread and counts it as in use until that
+    // thread ends.
     std::thread([this] { store_.reset(); }).join();
     return with - Heap();
   };
@@ -179,7 +187,8 @@ TEST_F(IndexTest, AWrittenReplicaTakesAHundredBytesAtMost) {
   }
 }
 
-// What malloc has once given out, the process may keep.
+// While startup scans a pack (a file of many small replicas), the heap may grow by at most 100 bytes per replica. Even
+// a temporary peak matters, since malloc may never return the memory to the system.
 TEST_F(IndexTest, AStartDoesNotCollectTheSlotsOfAPack) {
   Make(1, 1001, true);
   heaps_.emplace();
@@ -235,7 +244,7 @@ TEST_F(IndexTest, AReplicaWithMoreToRememberIsNotReleased) {
   }
 }
 
-// ---- the start ----
+// ---- startup ----
 
 TEST_F(IndexTest, AStartReadsNothingForEachReplica) {
   uint64_t made = 1;
@@ -288,7 +297,8 @@ TEST_F(IndexTest, WhatHappenedSinceTheIndexWasSavedIsFound) {
 TEST_F(IndexTest, AnEarlierVersionVoidsTheIndex) {
   Make(1, 2);
   Restart();
-  // It writes its own run file, and a power cut takes the times of what it has synced.
+  // Simulate an older release of the server. It writes DIR/run without the number that validates the index, and a power
+  // cut loses the new timestamps of a replica that it changed (clock_ns = 0 freezes them).
   ASSERT_TRUE(ReplaceFile(*files_, "/d", "run", RunMark{.run = 5}.Encode()));
   files_->clock_ns = 0;
   Raise(1);
@@ -355,7 +365,7 @@ TEST_F(IndexTest, ACleaningThatAPowerCutHasUndoneRaisesNoAlarm) {
   const std::string dirty = cut->Content(PathOf(1), 0, kTableOffset);
   store_->syncer().CleanIdle(disk(), {});
   SaveIndex();
-  // The times have reached the disk, and the state page has not.
+  // Simulate a power cut that kept the file's new timestamps, but lost the write that cleared its dirty flags.
   files_->clock_ns = 0;
   Overwrite(PathOf(1), dirty);
   files_->SyncAll();

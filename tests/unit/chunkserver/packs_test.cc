@@ -1,5 +1,5 @@
-// Small replicas in packs: what they take, how they leave, what damage and failing disks do. Power cuts at every step
-// are in power_cut_test.cc.
+// Tests packs, the files that hold many small replicas: the space that a replica uses, how it is deleted or moved to
+// its own file, and the effects of damage and disk errors. power_cut_test.cc tests power cuts at every step.
 #include <algorithm>
 #include <thread>
 
@@ -103,7 +103,8 @@ TEST_F(PacksTest, TheFormatRisesWithTheFirstPackAndStays) {
   Make(2, 1);
   CutPower(0);
   EXPECT_TRUE(identity().contains("\nformat 2\n"));
-  // A restore of the metadata rewrites the file.
+  // Simulate a metaserver restored from a backup. The chunkserver then rewrites its identity file, which must keep the
+  // format number.
   meta_.reset();
   meta_ = std::make_unique<test::FakeMeta>("cluster-1", meta_port_.number(), 2, 77);
   Restart(0);
@@ -301,7 +302,9 @@ class PackedChainTest : public PacksTest {
   PackedChainTest() : PacksTest(3) {}
 };
 
-// A write that unpacks the replica needs that name, and may come as soon as the store has it.
+// A small replica copied from another server arrives in a temporary file, and is then stored in a pack. The temporary
+// file must be deleted before the replica becomes visible, because a write that moves the replica out of the pack uses
+// the same path.
 TEST_F(PackedChainTest, ACopyGivesUpItsTemporaryNameBeforeItIsPublished) {
   ASSERT_TRUE(Write({1}, 7, 0, BytesOf(7)));
   const auto held = std::make_shared<std::atomic<int>>(-1);

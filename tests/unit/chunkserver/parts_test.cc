@@ -1,4 +1,5 @@
-// A stored part: whom it serves, what is reported of it, and what power cuts leave of it.
+// Tests a part of an erasure-coded chunk on a chunkserver: which requests it serves, how it is reported to the
+// metaserver, and what is left of it after a power cut.
 #include "chunkserver/replica/history_file.h"
 #include "chunkserver/replica/replica_file.h"
 #include "common/proto/check.pb.h"
@@ -9,7 +10,8 @@
 namespace shoal::test {
 namespace {
 
-// Member 2 has part 1, which is small enough for a pack, under the instance that ClusterTest's calls name.
+// Stores part 1 of an erasure-coded chunk on chunkserver 2. The part is small enough to qualify for a pack (a file
+// shared by small replicas). Its instance id is 102, the id that ClusterTest's helpers use for that server.
 class PartTest : public CodedTest {
  protected:
   void SetUp() override {
@@ -157,17 +159,19 @@ TEST_F(PartTest, ItsDirectoryKeepsItsFormatAndRefusesAnOldMetaserver) {
   EXPECT_TRUE(Eventually([&] { return members_[2].server->state().contains("upgrade the metaserver"); }));
   EXPECT_FALSE(members_[2].server->serving());
   StopMember(0);
-  Restart(0);  // it has no parts
+  Restart(0);  // Server 0 stores no erasure-coded parts, so it still registers with the old metaserver.
 }
 
-// The parameter is a rule whose syncs are left out.
+// Tests power cuts while a chunkserver builds an erasure-coded part. The parameter names the kind of sync to skip (see
+// ChunkSyncRules), or is "none".
 class PartCutTest : public CodedTest, public testing::WithParamInterface<const char*> {
  protected:
   struct Image {
     std::unique_ptr<FakeFiles> files;
     bool answered;
   };
-  // What power cuts leave of member 2 before each step of a BUILD, and after its answer.
+  // Runs the BUILD request on chunkserver 2. Returns the disk states that a power cut could leave before each write,
+  // sync, rename or unlink, and after the reply.
   std::vector<Image> ImagesOf(const pb::BuildRequest& request) {
     std::vector<Image> images;
     std::mt19937_64 random(TestSeed());
@@ -195,7 +199,8 @@ class PartCutTest : public CodedTest, public testing::WithParamInterface<const c
     members_[2].files = std::move(image.files);
     Restart(2);
     if (const testing::AssertionResult held = Holds(2, request); !held) return held.message();
-    // Zeros in place of a page of its table must not pass for holes.
+    // Zero a page of the part's checksum table. A read of the blocks that it covers must then fail, instead of
+    // returning them as holes.
     KillMember(2);
     auto file = members_[2].files->Open(FileOf(request.instance()), Files::Mode::kReadWrite);
     EXPECT_TRUE((*file)->Write(TablePageOffset(1), Page{}));

@@ -1,4 +1,4 @@
-// A chunkserver whose disk is faster than its event loop.
+// Tests that a chunkserver's disk threads stop reading when its event loop is too busy to send the results.
 #include <condition_variable>
 #include <thread>
 
@@ -22,21 +22,24 @@ class ReadBacklogTest : public test::ClusterTest {
 };
 
 TEST_F(ReadBacklogTest, TheDiskWaitsForABusyLoop) {
-  constexpr uint64_t kReads = 60;  // a connection may have 64 MiB of answers unsent
+  // 1 MiB each; the server stops reading a connection that has 64 MiB of unsent replies.
+  constexpr uint64_t kReads = 60;
   test::FakeFiles& files = *members_[0].files;
   ASSERT_TRUE(Write({0}, 7, 0, "abc", true, true));
-  const std::string replica = PathOf(0, 7);  // the upkeep reads other files, on a thread of its own
+  // Count only reads of this file, because a background thread reads other files.
+  const std::string replica = PathOf(0, 7);
   std::thread::id loop;
   uint64_t calls_per_read = 0, calls = 0, calls_while_busy = 0;
   files.fails = [&](const std::string& call, const std::string& path) {
     if (call != "read" || path != replica) return 0;
-    loop = std::this_thread::get_id();  // it reads cached data itself
+    loop = std::this_thread::get_id();  // the event loop reads cached data itself, without a disk thread
     ++calls_per_read;
     return 0;
   };
   ReadMiB();
 
-  // The disk starts when the loop is held up in a read of cached data.
+  // Block the disk threads until the event loop reads cached data. Then stall the loop in that read for up to a second,
+  // and count the reads that the disk threads do meanwhile.
   std::recursive_mutex& held = *files.Hold().mutex();
   std::condition_variable_any changed;
   bool busy = false;

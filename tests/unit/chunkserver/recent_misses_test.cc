@@ -1,4 +1,4 @@
-// Small reads that miss the page cache: when their whole region is read.
+// Tests when a small read that misses the page cache makes the chunkserver prefetch the whole 256 KiB region around it.
 #include "chunkserver/disk/recent_misses.h"
 
 #include <random>
@@ -9,7 +9,8 @@
 namespace shoal {
 namespace {
 
-// Of random reads that all miss.
+// Simulates page cache misses at random places in `chunks` chunks. Returns the fraction that RecentMisses reports as a
+// second miss in the same region.
 double ShareOfRepeats(uint64_t chunks) {
   constexpr int kReads = 200'000;
   RecentMisses misses;

@@ -1,4 +1,4 @@
-// What a chunkserver tells of a disk that is short of something, or has failed.
+// Tests what a chunkserver reports to the metaserver about a disk that is over its quota, out of inodes, or has failed.
 #include "tests/unit/chunkserver/cluster.h"
 
 namespace shoal {

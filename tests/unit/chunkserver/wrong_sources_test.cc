@@ -1,4 +1,5 @@
-// Swapped, stale, zeroed and flipped buffers never make BUILD store wrong bytes.
+// Tests that BUILD, the request that makes a chunkserver compute an erasure-coded part or a replica, never stores wrong
+// bytes when its inputs are swapped, stale, zeroed or have flipped bits.
 #include "chunkserver/replica/parity.h"
 #include "common/base/checksum.h"
 #include "tests/support/seed.h"
@@ -7,7 +8,8 @@
 namespace shoal::test {
 namespace {
 
-// Of at least two blocks. `stale` is as long.
+// Corrupts `bytes` in a random way: rotates its blocks, replaces it with `stale`, zeroes a block, or flips a bit.
+// Requires at least two blocks, and `stale` of the same length.
 void Spoil(std::string& bytes, const std::string& stale, std::mt19937_64& random) {
   switch (random() % 4) {
     case 0: std::rotate(bytes.begin(), bytes.begin() + kBlockSize, bytes.end()); break;
@@ -57,7 +59,8 @@ TEST(Parity, IsRefusedForEveryWrongInput) {
   }
 }
 
-// Has a server that stands in for members, and answers with spoilt bytes and checksums that match those.
+// Runs a fake chunkserver that can replace real ones as a source of data. It usually answers with corrupted bytes, and
+// always with checksums that match what it sends.
 class WrongSourcesTest : public CodedTest {
  protected:
   static constexpr uint32_t kBlocks = 24;
@@ -75,7 +78,8 @@ class WrongSourcesTest : public CodedTest {
     wrong_.Stop();
     wrong_loop_.Stop();
   }
-  // The instance is changed too, or its holder would read its own.
+  // Points `place` at the fake chunkserver. Also changes the instance id, because a server that stores that instance
+  // would read its local copy instead.
   void StandIn(pb::Replica* place) {
     place->set_address("127.0.0.1:" + std::to_string(wrong_.port()));
     place->set_instance(place->instance() + kStandIn);

@@ -1,4 +1,5 @@
-// The public API: ranges and locks of files, several file systems on one connection, calls that take long, forks.
+// Tests the library's public API: byte ranges and locks of files, several FileSystem objects on one connection,
+// cancelling slow calls, and fork.
 #include <linux/falloc.h>
 #include <netinet/in.h>
 #include <openssl/rand.h>
@@ -18,7 +19,8 @@ namespace {
 using ApiCalls = ApiTest;
 constexpr uint64_t kMiB = 1 << 20;
 
-// What the library's threads need while a program ends that did not disconnect.
+// A program may exit without disconnecting, while the library's threads still encrypt. So OpenSSL must not clean itself
+// up at exit, and must still work in the last atexit handler.
 TEST(ApiDeathTest, OpenSslWorksUntilTheEnd) {
   const auto end = [] {
     unsigned char byte = 0;
@@ -75,7 +77,8 @@ TEST_F(ApiCalls, LocksKeepOthersOut) {
   ASSERT_TRUE(first->Lock(FileLock::kExclusive, 0, 10) && second->Lock(FileLock::kExclusive, 10));
   ASSERT_TRUE(second->Close()) << "which gives its locks up";
   ASSERT_TRUE(first->Lock(FileLock::kExclusive, 5, 0, false));
-  auto third = fs->Open("/locked");  // another one, though of the same process
+  // Locks belong to the open file, so this one conflicts with `first` even in the same process.
+  auto third = fs->Open("/locked");
   EXPECT_EQ(third->Lock(FileLock::kShared, 0, 1, false).error().number, EAGAIN);
   EXPECT_EQ(third->Lock(FileLock::kExclusive, 0, 1, false).error().number, EBADF);
 }
@@ -142,7 +145,7 @@ TEST_F(ApiCalls, SeveralFileSystemsOnOneConnection) {
   EXPECT_EQ((*in)->Mkdir("/x").error().number, EACCES);
   EXPECT_EQ(fs->Share({.root = "/nothing"}).error().number, ENOENT);
   EXPECT_EQ(fs->Share({.root = "/home/anna/letter"}).error().number, ENOTDIR);
-  // The connection stays for the last one, whichever was the first.
+  // The shared connection must stay open while any FileSystem uses it, even after the one that opened it disconnects.
   ASSERT_TRUE(fs->Disconnect());
   EXPECT_EQ(fs->Stat("/home").error().number, ECANCELED);
   fs.reset();
@@ -197,7 +200,9 @@ TEST_F(ApiCalls, SyncAllAndTheEndWaitForAFileThatWasClosedWithoutWaitingAndRepor
   auto one = (*syncs)->Open("/lost-before-sync", OpenOptions::Write());
   auto other = (*ends)->Open("/lost-before-end", OpenOptions::Write());
   for (auto* file : {&one, &other}) ASSERT_TRUE(*file && (*file)->Pwrite("written", 0) && (*file)->Flush());
-  relay.LoseAnswers();  // a client that hears of the servers' end gathers nothing, and the write itself fails
+  // Keep the client from learning that the chunkservers stop. Otherwise it would stop buffering writes, and Pwrite
+  // itself would fail.
+  relay.LoseAnswers();
   for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StopChunk(i);
   EXPECT_TRUE(one->Pwrite("lost", 7) && other->Pwrite("lost", 7) && one->Close() && other->Close());
   relay.Heal();
@@ -218,7 +223,9 @@ TEST_F(ApiCalls, ACancelledLockRequestKeepsTheLockThatTheFileHad) {
   auto fs = Connect(), other = Connect();
   auto file = fs->Open("/upgraded", OpenOptions::ReadWrite()),
        rival = other->Open("/upgraded", OpenOptions::ReadWrite());
-  ASSERT_TRUE(rival->Lock(FileLock::kShared, 100, 1));  // so that the metaserver decides, and not the client
+  // With a lock held by another client, the metaserver decides on lock requests, instead of this client deciding
+  // locally.
+  ASSERT_TRUE(rival->Lock(FileLock::kShared, 100, 1));
   ASSERT_TRUE(file->Lock(FileLock::kShared, 0, 1));
   cluster_->StopMeta();
   WatchCalls([](const Progress&) { return false; });
@@ -227,7 +234,8 @@ TEST_F(ApiCalls, ACancelledLockRequestKeepsTheLockThatTheFileHad) {
   cluster_->StartMeta();
   ASSERT_FALSE(upgraded);
   EXPECT_EQ(upgraded.error().number, ECANCELED);
-  // The cancelled request is still sent. These calls follow it, and whatever the client does about its answer.
+  // The client still sends the cancelled request. Make further lock calls, so that it has been answered and the client
+  // has reacted. The file must then still hold its shared lock on byte 0.
   for (uint64_t offset : {10, 20, 30}) ASSERT_TRUE(file->Lock(FileLock::kShared, offset, 1));
   EXPECT_FALSE(rival->Lock(FileLock::kExclusive, 0, 1, false));
 }
@@ -246,7 +254,7 @@ TEST_F(ApiCalls, WhoWatchesMayGiveACallUp) {
   });
   EXPECT_EQ(second->Flock(FileLock::kExclusive).error().number, ECANCELED);
   EXPECT_EQ(asked, 3);
-  // An address that is taken, and where nobody listens.
+  // Get an address that refuses connections: bind a port, so that nobody else gets it, but don't listen.
   const int nobody = socket(AF_INET, SOCK_STREAM, 0);
   sockaddr_in here{.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
   socklen_t size = sizeof here;
@@ -268,7 +276,7 @@ TEST_F(ApiCalls, WhoWatchesMayGiveACallUp) {
 TEST_F(ApiCalls, NobodyWaitsForAHostThatNobodyKnows) {
   ConnectOptions options;
   options.config_file = config_;
-  options.meta = {"no..host"};  // no name at all, so no name service is asked
+  options.meta = {"no..host"};  // not a valid host name, so no DNS query is made
   auto fs = FileSystem::Connect(options);
   ASSERT_FALSE(fs);
   EXPECT_EQ(fs.error().number, EINVAL) << "and not ETIMEDOUT after five minutes";
@@ -292,14 +300,15 @@ TEST_F(ApiCalls, WatchersSeeHowFarACopyIs) {
   });
   const FsStatus copied = fs->CopyTree("/many", "/more");
   WatchCalls(nullptr);
-  if (!copied) {  // a fast machine has copied all before anybody was asked
+  if (!copied) {  // A fast machine may finish the copy before the callback cancels it, so success is allowed too.
     EXPECT_EQ(copied.error().number, ECANCELED);
     EXPECT_GE(last.bytes, 10 * kMiB);
   }
   EXPECT_TRUE(fs->RemoveTree("/many"));
 }
 
-// What belongs to the parent fails at once, and can be destroyed.
+// In a forked child, calls on the parent's FileSystem and File must fail at once instead of hanging, and destroying the
+// FileSystem must be safe.
 TEST_F(ApiCalls, InAChildNothingHangs) {
   auto fs = Connect();
   auto file = fs->Open("/forked", OpenOptions::ReadWrite());

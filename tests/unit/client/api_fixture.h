@@ -1,4 +1,4 @@
-// A cluster in this process for tests of the public API.
+// ApiTest: a fixture that runs a cluster in this process, for tests of the library's public API.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -13,7 +13,8 @@
 
 namespace shoal {
 
-// One cluster for all tests of a suite. Options of a connection need not name it.
+// Starts one cluster that all tests of a suite share. Connect uses a configuration file with the cluster's address and
+// key, so its options need not give them.
 class ApiTest : public ::testing::Test {
  protected:
   static void SetUpTestSuite() {
@@ -39,7 +40,7 @@ class ApiTest : public ::testing::Test {
   }
   static std::unique_ptr<FileSystem> Connect(ConnectOptions options = {}) {
     options.config_file = config_;
-    if (!options.uid) options.uid = 0;  // whoever runs the test
+    if (!options.uid) options.uid = 0;  // default to root, whichever user runs the test
     if (!options.gid) options.gid = 0;
     auto fs = FileSystem::Connect(options);
     EXPECT_TRUE(fs) << fs.error().message;

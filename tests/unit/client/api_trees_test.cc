@@ -1,4 +1,5 @@
-// The public API: directories as a whole, and where files are.
+// Tests the library's public API: copying, removing and listing directory trees, finding the servers that store a file,
+// and setting its number of copies and its ACLs.
 #include <sys/xattr.h>
 
 #include <cerrno>
@@ -26,7 +27,8 @@ class ApiTrees : public ApiTest {
     if (file) text.resize(*file->Pread(text.data(), text.size(), 0));
     return text;
   }
-  // Names, types and what else a copy keeps.
+  // Returns, by relative path, what a copy must preserve of each entry in the tree: type, mode, owner, mtime, and a
+  // file's link count and content or a symlink's target.
   static std::map<std::string, std::string> Look(FileSystem& fs, const std::string& top,
                                                  const std::string& below = "") {
     std::map<std::string, std::string> all;
@@ -93,7 +95,7 @@ TEST_F(ApiTrees, AreCopiedWithAllAndRemoved) {
   EXPECT_NE(fs->Stat("/copy/a/file1")->inode, fs->Stat("/tree/a/file1")->inode);
   EXPECT_EQ(fs->CopyTree("/tree", "/copy").error().number, EEXIST);
   EXPECT_EQ(fs->CopyTree("/tree", "/tree/a/b/tree").error().number, EINVAL);
-  // One file, over another that others may read until then.
+  // CopyTree of a single file may replace an existing file, which stays readable until it is replaced.
   ASSERT_TRUE(fs->CopyTree("/tree/a/file3", "/copy/a/file4"));
   EXPECT_EQ(Get(*fs, "/copy/a/file4"), "text 3");
   EXPECT_EQ(fs->CopyTree("/tree/a/file3", "/tree/a/file3").error().number, EINVAL);
@@ -112,7 +114,8 @@ TEST_F(ApiTrees, OneWhosePathsFitInNoMessageIsRemoved) {
   std::string levels;
   for (int i = 0; i < 10; ++i) levels += name;
   ASSERT_TRUE(fs->Mkdir("/deep"));
-  // It grows at its top, since no path reaches its bottom.
+  // Deepen the tree from the top, by moving it below new directories, because the path to its bottom gets too long to
+  // use.
   for (size_t length = 0; length < kMaxMessage * 9 / 8; length += levels.size() + name.size()) {
     ASSERT_TRUE(fs->Mkdirs("/above" + levels));
     ASSERT_TRUE(fs->Rename("/deep", "/above" + levels + name) && fs->Rename("/above", "/deep"));
@@ -158,7 +161,7 @@ TEST_F(ApiTrees, ALargeDirectoryIsListedPartByPart) {
     if (!*entry) break;
     EXPECT_TRUE(names.insert((*entry)->name).second);
     if (names.size() == 1) {
-      ASSERT_TRUE(fs->RemoveTree("/large"));  // then a later part is empty
+      ASSERT_TRUE(fs->RemoveTree("/large"));  // so a later page of the listing is empty, which ends it
     }
   }
   EXPECT_GE(names.size(), 1000u);
@@ -173,7 +176,7 @@ TEST_F(ApiTrees, TellWhereTheBytesAre) {
   auto fs = Connect();
   auto file = fs->Open("/places", OpenOptions::ReadWrite());
   ASSERT_TRUE(file && file->Pwrite("begin", 0) && file->Pwrite("end", 2 * kChunk + 5));
-  const auto found = fs->Locate("/places", 10);  // also of what is still being written
+  const auto found = fs->Locate("/places", 10);  // must also cover data that is not flushed yet
   ASSERT_TRUE(found) << found.error().message;
   ASSERT_EQ(found->size(), 3u);
   uint64_t at = 10;

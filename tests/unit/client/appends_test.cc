@@ -1,5 +1,6 @@
-// A record that is appended is part of the file as a whole, once, or not at all, whatever fails meanwhile. (With real
-// servers and processes that are killed: tests/cluster/failures/appends_test.cc.)
+// Tests that an appended record becomes part of the file either completely and exactly once, or not at all, whatever
+// fails meanwhile. These tests use fake servers; tests/cluster/failures/appends_test.cc uses real ones and kills
+// processes.
 #include <fcntl.h>
 
 #include <future>
@@ -12,7 +13,7 @@ namespace {
 
 constexpr uint64_t kMiB = 1 << 20;
 
-// A file that has 1000 bytes.
+// Runs a client against fake servers, with an open file of 1000 bytes.
 class ClientAppends : public ::testing::Test {
  protected:
   void SetUp() override {
@@ -35,7 +36,8 @@ class ClientAppends : public ::testing::Test {
     return size;
   }
 
-  // Writes after these get no answer until Answer.
+  // Makes the first chunkserver answer the next `answered` writes, and leave all later ones unanswered until Answer is
+  // called.
   void HoldWritesAfter(int answered) {
     c.chunk[0]->SetHook(pb::WRITE_CHUNK, [hold = c.Hold(), answered](Request& request) mutable {
       return answered-- > 0 ? false : hold(request);
@@ -59,7 +61,8 @@ class ClientAppends : public ::testing::Test {
   static Task<void> AppendInto(Task<Result<uint64_t>> appending, Result<uint64_t>* begin) {
     *begin = co_await appending;
   }
-  // The first is on its way when the others come. `then`: what becomes of writes after that.
+  // Appends a record of each size concurrently, so that the first is in flight when the others start. Returns their
+  // offsets. The hook `then`, if given, handles the chunkserver's writes once all have started.
   std::vector<Result<uint64_t>> AppendAtOnce(std::vector<size_t> sizes, FakeServer::Hook then = nullptr) {
     HoldWritesAfter(0);
     std::vector<Result<uint64_t>> begins(sizes.size(), uint64_t{0});
@@ -72,7 +75,8 @@ class ClientAppends : public ::testing::Test {
     c.Run(group.Join());
     return begins;
   }
-  // The metaserver has ended the session, and with it the lease.
+  // Makes the fake metaserver end the client's session, so that the client loses its lease on the file and opens a new
+  // session.
   void LoseSession() {
     c.server_loop.Sync([&] { c.meta.forget_sessions = true; });
     c.meta.SetHook(pb::GET_ATTR, [ended = false](Request& request) mutable {
@@ -102,7 +106,8 @@ TEST_F(ClientAppends, NobodySeesAPartOfOne) {
   EXPECT_EQ(SizeHere(), 1000u);
   EXPECT_EQ(c.Read(*file, 0, 5000).size(), 1000u);
   std::future<Status> synced = c.Begin(c.engine->Fsync(*file, false));
-  // Who recalls the lease may append next: not before this one is there.
+  // The client for which the lease is recalled may append next. So the recall must not complete until this append is
+  // committed.
   std::future<uint64_t> recalled = std::async(std::launch::async, [&] {
     c.Recall(file->inode());
     return SizeAtMeta();
@@ -117,7 +122,7 @@ TEST_F(ClientAppends, NobodySeesAPartOfOne) {
 }
 
 TEST_F(ClientAppends, OneThatFindsNoRoomTakesNothingAlong) {
-  ASSERT_TRUE(c.Write(*file, 500, std::string(1500, 'b')));  // gathered
+  ASSERT_TRUE(c.Write(*file, 500, std::string(1500, 'b')));  // stays in the client's write buffer
   c.meta.SetHook(pb::REPORT_REPLICA, [](Request& request) {
     request.AnswerError({ErrorCode::kNoSpace, "full"});
     return true;
@@ -127,7 +132,8 @@ TEST_F(ClientAppends, OneThatFindsNoRoomTakesNothingAlong) {
     request.AnswerError({ErrorCode::kNoSpace, "full"});
     return true;
   });
-  // What has arrived of it stands behind the end of the file: the metaserver is told before anybody writes there.
+  // The failed append leaves some of its bytes beyond the end of the file. The client must report that to the
+  // metaserver (the commit's `torn` flag) before anybody writes there.
   bool torn = false;
   c.meta.SetHook(pb::COMMIT_WRITE, [&](Request& request) {
     pb::CommitWriteRequest commit;
@@ -170,7 +176,7 @@ TEST_F(ClientAppends, WithoutItsLeaseItIsWrittenAnew) {
     HoldWritesAfter(0);
     std::future<Result<uint64_t>> appended = c.Begin(Appending(100));
     AwaitHeld();
-    c.server_loop.Sync([&] {  // somebody else has appended meanwhile
+    c.server_loop.Sync([&] {  // if `changed`, simulate an append by another client
       pb::Attr& attr = c.meta.attrs[file->inode().value];
       if (changed) attr.set_size(before + 500);
       if (changed) attr.set_change(attr.change() + 1);
@@ -184,7 +190,8 @@ TEST_F(ClientAppends, WithoutItsLeaseItIsWrittenAnew) {
   }
 }
 
-// The answer to the commit is lost with the session.
+// The session ends before the append's commit is answered. The client must work out whether the commit was executed,
+// and repeat it only if not. If the file has changed further, it can't tell, and must return kTimeout.
 TEST_F(ClientAppends, WhetherOneWasMadeIsFoundOut) {
   enum Made { kNot, kYes, kYesAndMore };
   for (const Made made : {kNot, kYes, kYesAndMore}) {
@@ -225,7 +232,8 @@ TEST_F(ClientAppends, AfterAnotherAnswerItMayBeThere) {
     pb::CommitWriteRequest commit;
     if (!request.Parse(commit) || commit.end() == 0) return false;
     FakeMeta::Commit(c.meta.attrs[commit.inode()], commit);
-    request.AnswerError({ErrorCode::kReadOnly, "the test says so"});  // to a request that was sent again, say
+    // As a retry might get after the first try succeeded.
+    request.AnswerError({ErrorCode::kReadOnly, "the test says so"});
     return true;
   });
   const Result<uint64_t> appended = Append(100);
@@ -258,7 +266,8 @@ TEST_F(ClientAppends, WhatIsLeftOfOneIsToldUntilItIsHeard) {
   c.meta.SetHook(pb::COMMIT_WRITE, nullptr);
 }
 
-// As a chmod by another thread does, while it is under way.
+// The file's change counter rises during the append, as if another thread of the same client had called chmod. The
+// append must succeed without being written again.
 TEST_F(ClientAppends, AnotherChangeOfThisClientDoesNotMatter) {
   c.meta.SetHook(pb::COMMIT_WRITE, [&, changed = false](Request& request) mutable {
     pb::CommitWriteRequest commit;
@@ -274,7 +283,7 @@ TEST_F(ClientAppends, AnotherChangeOfThisClientDoesNotMatter) {
   c.meta.SetHook(pb::COMMIT_WRITE, nullptr);
 }
 
-// Those that come while one is on its way wait for the servers together.
+// Appends that start while another is in flight are sent together, so 21 concurrent appends need only two commits.
 TEST_F(ClientAppends, ThreadsAppendTogether) {
   const int commits = c.meta.Count(pb::COMMIT_WRITE);
   const std::vector<Result<uint64_t>> begins = AppendAtOnce(std::vector<size_t>(21, 100));

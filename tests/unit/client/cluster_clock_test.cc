@@ -8,7 +8,7 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr int64_t kMs = 1'000'000;
-constexpr int64_t kThere = 1'800'000'000'000 * kMs;  // when the machine here was booted, by the metaserver's clock
+constexpr int64_t kThere = 1'800'000'000'000 * kMs;  // the metaserver's time in ns at the client's boot
 
 int64_t There(BootTime at) { return kThere + at.count(); }
 
@@ -19,9 +19,9 @@ TEST(ClusterClock, IsLateByTheFastestAnswerAndNeverEarly) {
   clock.Hear(There(102s - 25ms), 102s);
   clock.Hear(There(103s - 80ms), 103s);
   EXPECT_EQ(clock.At(104s), There(104s) - 25 * kMs);
-  clock.HearStamp(There(105s - 10ms), 105s);  // an answer with the time of what it has done
+  clock.HearStamp(There(105s - 10ms), 105s);  // a timestamp that the metaserver gave to an operation
   EXPECT_EQ(clock.At(105s), There(105s) - 10 * kMs);
-  clock.HearStamp(There(200s), 105s);  // somebody's clock was wrong
+  clock.HearStamp(There(200s), 105s);  // far ahead, so it is from a wrong clock and is ignored
   EXPECT_EQ(clock.At(105s), There(105s) - 10 * kMs);
 }
 
@@ -31,7 +31,9 @@ TEST(ClusterClock, NeverGoesBackUnlessTheOtherWasSetBack) {
   for (BootTime at = 110s; at <= 130s; at += 10s) clock.Hear(There(at - 40ms), at);
   const int64_t before = clock.At(140s - 10ms);
   EXPECT_EQ(before, There(140s - 10ms));
-  clock.Hear(There(140s - 40ms), 140s);  // the fast answer is too long ago
+  // By now the sample from the fast reply at 100 s has expired. The estimate must stand still instead of stepping back
+  // by 40 ms.
+  clock.Hear(There(140s - 40ms), 140s);
   EXPECT_EQ(clock.At(140s), before);
   EXPECT_EQ(clock.At(150s), There(150s) - 40 * kMs);
   clock.Hear(There(161s) - 3600 * 1000 * kMs, 161s);
@@ -41,7 +43,7 @@ TEST(ClusterClock, NeverGoesBackUnlessTheOtherWasSetBack) {
 TEST(ClusterClock, IsThisMachinesWhereBothAreOne) {
   ClusterClock clock;
   const int64_t before = WallClock();
-  EXPECT_GE(clock.At(1s), before);  // nothing was heard
+  EXPECT_GE(clock.At(1s), before);  // the local clock, since the metaserver has not replied yet
   clock.Hear(There(1s), 1s);
   clock.UseOwn(true);
   const int64_t now = clock.At(1s);

@@ -1,4 +1,5 @@
-// What the client asks of scripted servers that have one chunk as 2+1.
+// Tests the requests with which a client reads and writes an erasure-coded chunk. Fake servers store it as two data
+// parts and one parity part.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 
@@ -57,7 +58,8 @@ class CodedFile : public testing::Test {
     c.Start();
     file = std::move(c.Run(c.engine->Open(c.cred, InodeId(kInode), O_RDWR)).value().handle);
   }
-  // The parts stay readable.
+  // Turns the erasure-coded chunk back into replicas that hold `bytes`. The servers still serve the old parts, so a
+  // client with an outdated location would read the old content.
   void ThawInto(const std::string& bytes) {
     c.server_loop.Sync([&] {
       extent = replicated;

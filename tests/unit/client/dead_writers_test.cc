@@ -1,4 +1,5 @@
-// What becomes of a file's bytes and times when a client that writes it is killed, or outlives its session.
+// Tests a file's content and timestamps after the client that writes it is killed, or keeps running after its session
+// has ended.
 #include <functional>
 
 #include "common/proto/admin.pb.h"
@@ -15,7 +16,8 @@ ClientOptions NeverFlushing() {
   return options;
 }
 
-// Writes until the client buffers, which it does when it has heard that there is room.
+// Writes `bytes` at offset 0 until the client buffers the write, and then syncs the file. A client buffers writes only
+// once the metaserver has reported enough free space.
 void BeginWith(test::Client& client, Handle& file, std::string_view bytes) {
   ASSERT_TRUE(test::Eventually([&] {
     client.Write(file, 0, bytes);
@@ -24,7 +26,8 @@ void BeginWith(test::Client& client, Handle& file, std::string_view bytes) {
   ASSERT_TRUE(client.Run(client.engine().Fsync(file, false)));
 }
 
-// The writer has the file open, and can overwrite it without the metaserver.
+// Sets up a client, `writer`, that has written a file and keeps it open. It can therefore overwrite the file on the
+// chunkservers without contacting the metaserver.
 class DeadWriters : public testing::Test {
  protected:
   void SetUp() override {
@@ -68,7 +71,7 @@ class DeadWriters : public testing::Test {
     EXPECT_EQ(now.change, before.change);
     EXPECT_EQ(now.mtime_ns, before.mtime_ns);
   }
-  // Recalls no lease.
+  // Asks the metaserver about the file without making it recall any client's lease.
   pb::StatPathResponse Peek() {
     pb::StatPathRequest request;
     request.set_inode(inode.value);
@@ -100,7 +103,8 @@ TEST_F(DeadWriters, TheTimesChangeIfTheMetaserverRestartsAfterTheKill) {
   ExpectChangedSince(before);
 }
 
-// The first metaserver has not stored its note on a file that is so new.
+// For a new file, the metaserver at first notes only in memory that the writer may overwrite it, so an immediate
+// restart loses the note. An overwrite by a client that then dies must still change the times.
 TEST_F(DeadWriters, TheTimesChangeIfTheGrantIsOlderThanTheMetaserver) {
   Restart();
   ASSERT_TRUE(writer.Run(writer.engine().StatFs(writer.cred())));
@@ -139,7 +143,8 @@ TEST_F(DeadWriters, AClosedFileKeepsItsTimes) {
   ExpectSameAs(before);
 }
 
-// As with `cp -p` and `sync`.
+// The client sets the mtime of a file that it has written, closes it and syncs, as `cp -p` followed by `sync` does.
+// That mtime must survive the client's death.
 TEST_F(DeadWriters, ASyncMakesTheTimesOfAClosedFileSafe) {
   Overwrite("newer");
   AttrChange times;
@@ -176,13 +181,14 @@ TEST_F(DeadWriters, ARestartOfTheMetaserverKeepsTheTimes) {
   ExpectSameAs(before);
 }
 
-// Holds the engine's loop up, as SIGSTOP does. The write comes before any timer, and before any message is read.
+// Runs `meanwhile` while blocking the client's event loop, as if the process had got SIGSTOP. Then writes to the file
+// before the loop can run a timer or read a message.
 Task<Result<uint64_t>> WriteAfterStop(Engine* engine, Handle* file, const std::function<void()>* meanwhile) {
   (*meanwhile)();
   co_return co_await engine->Write(*file, 0, Buffer::CopyOf("later "));
 }
 
-// The parameter: whether the stopped client still buffers an earlier append.
+// The parameter says whether the client has an earlier append in its buffer when it is stopped.
 class StoppedWriter : public testing::TestWithParam<bool> {};
 
 TEST_P(StoppedWriter, AppendsBehindWhatOthersHaveWrittenMeanwhile) {
@@ -194,7 +200,8 @@ TEST_P(StoppedWriter, AppendsBehindWhatOthersHaveWrittenMeanwhile) {
   stopped.Close(std::move(first));
   if (GetParam()) stopped.Write(*log, 0, "doomed ");
   const std::function<void()> append = [&] {
-    HandlePtr same = other.Open(log->inode(), O_WRONLY | O_APPEND);  // outwaits the session
+    // Blocks until the stopped client's session expires.
+    HandlePtr same = other.Open(log->inode(), O_WRONLY | O_APPEND);
     other.Write(*same, 0, "other ");
     EXPECT_TRUE(other.Run(other.engine().Fsync(*same, false)));
     other.Close(std::move(same));

@@ -1,4 +1,5 @@
-// A rename that follows the file's commit without waiting for it: the new name has the old bytes or all the new ones.
+// Tests a rename that the client sends right after committing the file's size, without waiting for the commit's reply.
+// The new name must end up with either its old content or all of the new bytes.
 #include <future>
 
 #include "tests/support/eventually.h"
@@ -11,7 +12,8 @@ namespace {
 
 class RenameBehindCommit : public testing::Test {
  protected:
-  // A new directory with the file "old", and with "new", whose write has its grant and is still buffered.
+  // Creates a directory with a closed file "old" and an open file "new". The write to "new" is still buffered, but the
+  // client already has the metaserver's permission to send it to the chunkservers.
   void WriteFiles() {
     directory = mount.Run(mount->Mkdir(root, kRootInode, std::to_string(directories++), 0755)).value().inode;
     const uint64_t old = mount.Create("old", directory);
@@ -27,8 +29,9 @@ class RenameBehindCommit : public testing::Test {
       return mount.Run(mount->Rename(root, directory, "new", directory, to, 0)).has_value();
     });
   }
-  // Renames "new" to "final". `before` may cut the link to the metaserver. A client predicts only shortly after an
-  // answer, so this is repeated if the machine stalls.
+  // Creates the files, calls `before`, which may cut the link to the metaserver, and renames "new" to "final". The
+  // rename must return without the metaserver's reply. A client does that only shortly after its last reply, so this
+  // tries up to ten times in case the machine stalls.
   void Rename(const std::function<void()>& before) {
     for (int attempt = 0; attempt < 10; ++attempt) {
       ASSERT_NO_FATAL_FAILURE(WriteFiles());
@@ -45,7 +48,8 @@ class RenameBehindCommit : public testing::Test {
   void RenameUnheard() {
     Rename([&] { relay.LoseRequests(); });
   }
-  // Until the replicas have the bytes.
+  // Cuts the link to the metaserver, and starts renaming "new" over "old". Returns once the chunkservers have the
+  // buffered bytes.
   std::future<bool> BeginReplaceUnheard() {
     relay.LoseRequests();
     std::future<bool> renamed = BeginRename("old");
@@ -136,7 +140,8 @@ TEST_F(RenameBehindCommit, IsReplayedAfterAPowerCut) {
   ExpectRenamed();
 }
 
-// The rival's file has the size that the commit would have given.
+// Another client writes five bytes, the same size that the refused commit would have set. So the size alone can't show
+// that the commit failed, and the rename must still be refused.
 TEST_F(RenameBehindCommit, IsNotExecutedIfTheCommitIsRefused) {
   ASSERT_NO_FATAL_FAILURE(RenameUnheard());
   EndSession();

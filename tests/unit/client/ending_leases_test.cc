@@ -1,4 +1,5 @@
-// EndingLeases: what a lease permits on its way out, and for how long the client claims it.
+// Tests EndingLeases: what a client may still do under a recalled or lost lease, and for how long it lists that lease
+// as held when it reconnects.
 #include "client/state/ending_leases.h"
 
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
-// A mount far from the metaserver: how many calls of programs wait for it, and that it sees what others do all the
-// same.
+// Tests a client with a long round trip to the metaserver: few of its calls may wait for the metaserver, and it must
+// still see other clients' changes.
 #include <sys/stat.h>
 
 #include <chrono>
@@ -20,7 +20,7 @@ using test::InProcessCluster;
 
 constexpr std::chrono::milliseconds kOneWay{50}, kRoundTrip = 2 * kOneWay;
 
-// A kernel's caches that are empty.
+// Stands in for the kernel's caches, so that the client behaves as in a mount. Caches nothing.
 class NoCaches : public Caches {
  public:
   Task<void> Drop(InodeId, bool) override { co_return; }
@@ -43,14 +43,15 @@ class ClientFar : public ::testing::Test {
  protected:
   void SetUp() override {
     relay.Delay(kOneWay);
-    for (int i = 0; i < 4; ++i) ASSERT_TRUE(far.Run(far.engine().StatFs(far.cred())));  // it notices
+    // Make a few requests, so that the client measures the long round trip.
+    for (int i = 0; i < 4; ++i) ASSERT_TRUE(far.Run(far.engine().StatFs(far.cred())));
   }
   void TearDown() override {
     EXPECT_EQ(far.metrics().counter("shoal_client_early_surprises_total", "").value(), 0u);
     EXPECT_EQ(far.metrics().counter("shoal_client_write_errors_total", "").value(), 0u);
   }
-  // A call of the far client. Counts those that wait for the metaserver: on a busy machine they take longer, the others
-  // not that long.
+  // Runs a call of the distant client, and counts it in `waits` if it took at least one round trip. A busy machine can
+  // only slow calls down, so no call that waited for the metaserver is missed.
   template <typename T>
   T Ask(Task<T> task) {
     const auto begin = steady_clock::now();
@@ -64,7 +65,7 @@ class ClientFar : public ::testing::Test {
   Result<DirPage> List(InodeId directory) {
     return Ask(far.engine().ReadDir(far.cred(), directory, 0, 1000, 1 << 20, true));
   }
-  // By a client near the metaserver.
+  // Creates a directory through `client`, which should be one without network delay. Returns its inode.
   static InodeId Mkdir(test::Client& client, InodeId parent, const std::string& name) {
     Result<Attr> made = client.Run(client.engine().Mkdir(client.cred(), parent, name, 0755));
     EXPECT_TRUE(made) << ToString(made.error());
@@ -73,7 +74,8 @@ class ClientFar : public ::testing::Test {
   static void Fill(test::Client& client, InodeId directory, int files) {
     for (int i = 0; i < files; ++i) client.Close(client.Create("f" + std::to_string(i), directory));
   }
-  // By one who goes away.
+  // Creates /top with `directories` subdirectories of `files` files each, and returns its inode. Uses a temporary
+  // client, so that nobody holds leases on the tree afterwards.
   InodeId MakeTree(int directories, int files) {
     test::Client maker(cluster);
     const InodeId top = Mkdir(maker, kRootInode, "top");
@@ -99,7 +101,9 @@ TEST_F(ClientFar, ChangesWaitForLittle) {
   Engine& e = far.engine();
   Result<Attr> made = Ask(e.Mkdir(far.cred(), kRootInode, "d", 0755));
   ASSERT_TRUE(made) << ToString(made.error());
-  for (int i = 0; i < 4; ++i) far.Close(far.Create("first" + std::to_string(i), made->inode));  // numbers are reserved
+  // Create a few files first, so that the client gets a range of inode numbers with which to create files without
+  // waiting.
+  for (int i = 0; i < 4; ++i) far.Close(far.Create("first" + std::to_string(i), made->inode));
   waits = 0;
   std::vector<HandlePtr> files;
   for (int i = 0; i < 300; ++i) {
@@ -127,7 +131,7 @@ TEST_F(ClientFar, ChangesWaitForLittle) {
 
 TEST_F(ClientFar, TheSecondNameBringsAll) {
   const InodeId directory = Mkdir(near, kRootInode, "d");
-  Fill(near, directory, 200);  // `near` may go on writing them
+  Fill(near, directory, 200);  // `near` keeps its exclusive leases on these files
   ASSERT_TRUE(Find(kRootInode, "d"));
   waits = 0;
   const uint64_t before = CountOf("calls_total", "method=\"LOOKUP\"");
@@ -147,26 +151,27 @@ TEST_F(ClientFar, TheSecondNameBringsAll) {
   EXPECT_FALSE(Find(directory, "f0"));
 }
 
-// As `ls -lR` goes through a tree.
+// Lists a directory and then each subdirectory, as `ls -lR` does. Prefetching must save most of the round trips.
 TEST_F(ClientFar, ATreeIsListedInAFewRoundTrips) {
   const InodeId top = MakeTree(20, 5);
   ASSERT_TRUE(Find(kRootInode, "top"));
   waits = 0;
   ASSERT_EQ(List(top)->entries.size(), 20u);
   for (int i = 0; i < 20; ++i) {
-    if (i == 10) near.Close(near.Create("new", below[15]));  // when its listing is here
+    // Change a directory whose listing the distant client has probably prefetched by now.
+    if (i == 10) near.Close(near.Create("new", below[15]));
     const Result<DirPage> page = List(below[i]);
     ASSERT_TRUE(page);
     EXPECT_EQ(page->entries.size(), i == 15 ? 6u : 5u) << i;
     for (const DirEntry& entry : page->entries) {
-      if (entry.name == "new") continue;  // `near` may be writing that
+      if (entry.name == "new") continue;  // may be listed without attributes, since `near` may be writing it
       EXPECT_EQ(entry.attr.inode, entry.inode);
     }
   }
   EXPECT_LE(waits, 10) << "to read 21 directories";
 }
 
-// As `rm -r` does.
+// Lists and removes each subdirectory in turn, as `rm -r` does. Most of these calls must not wait for the metaserver.
 TEST_F(ClientFar, ATreeIsRemovedInAFewRoundTrips) {
   const InodeId top = MakeTree(20, 5);
   ASSERT_TRUE(Find(kRootInode, "top"));
@@ -187,10 +192,12 @@ TEST_F(ClientFar, ATreeIsRemovedInAFewRoundTrips) {
 
 TEST_F(ClientFar, AnOlderMetaserverMayKnowFewerSlots) {
   cluster.StopMeta();
-  relay.Heal();  // a call that is still sent on the old connection is not repeated in a new session
+  // Close the old connection now. A call that was still sent on it would not be repeated in a new session, and would
+  // fail.
+  relay.Heal();
   cluster.SetSlots(64);
   cluster.StartMeta();
-  std::vector<std::future<Result<Attr>>> made;  // all under way at the same time
+  std::vector<std::future<Result<Attr>>> made;  // 100 concurrent calls, more than the 64 request slots
   for (int i = 0; i < 100; ++i) {
     made.push_back(std::async(std::launch::async, [&, i] {
       return far.Run(far.engine().Mkdir(far.cred(), kRootInode, "d" + std::to_string(i), 0755));
@@ -202,7 +209,8 @@ TEST_F(ClientFar, AnOlderMetaserverMayKnowFewerSlots) {
   }
 }
 
-// A laptop that removes a file and is closed then must not keep others from those beside it.
+// Removing a few files must not make a client take exclusive leases on their neighbours. If it then went offline, like
+// a laptop that is closed, other clients would have to wait for those files.
 TEST_F(ClientFar, WhoRemovesAFewFilesTakesNoMoreLeases) {
   MakeTree(1, 20);
   const Result<DirPage> page = List(below[0]);

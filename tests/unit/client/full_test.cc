@@ -1,4 +1,4 @@
-// A cluster without space: writes say so, and nothing that was acknowledged is lost.
+// Tests a cluster that runs out of space: writes must fail with kNoSpace, and no acknowledged write may be lost.
 #include <linux/falloc.h>
 
 #include <cstring>
@@ -15,7 +15,7 @@ using std::chrono::steady_clock;
 using test::Client;
 using test::InProcessCluster;
 
-constexpr uint64_t kCapacity = 160 << 20;  // of each chunkserver
+constexpr uint64_t kCapacity = 160 << 20;  // bytes per chunkserver
 
 std::string Piece(uint64_t offset) {
   std::mt19937_64 random(offset);
@@ -37,7 +37,7 @@ class ClientFull : public ::testing::Test {
   Result<uint64_t> Write(Handle& file, uint64_t offset, const std::string& bytes) {
     return client.Run(client.engine().Write(file, offset, Buffer::CopyOf(bytes)));
   }
-  // Writes until there is no space. How much was taken.
+  // Writes 1 MiB at a time until a write fails for lack of space. Returns the number of bytes accepted.
   uint64_t Fill(Handle& file) {
     for (uint64_t size = 0;; size += 1 << 20) {
       CHECK(size < 4 * kCapacity);
@@ -78,7 +78,8 @@ TEST_F(ClientFull, SmallFilesAreRefusedAtOnceAndDeletingEndsIt) {
   HandlePtr big = client.Create("big");
   (void)Fill(*big);
   client.Close(std::move(big));
-  // The servers tell how full they are once a second. What still fits is stored.
+  // The chunkservers report their free space only once a second, so some small files may still be accepted. Each of
+  // those must be stored, which Close checks.
   const auto start = steady_clock::now();
   int refused = 0;
   for (int i = 0; refused < 20; ++i) {
@@ -106,7 +107,7 @@ TEST_F(ClientFull, DeletingMakesRoomForAnAllocation) {
   (void)Fill(*big);
   client.Close(std::move(big));
   const auto allocate = [&] { return client.Run(e.Fallocate(*file, FALLOC_FL_KEEP_SIZE, 0, kCapacity / 2)); };
-  // The servers tell how full they are once a second.
+  // The chunkservers report their free space only once a second, so retry until the metaserver refuses the allocation.
   ASSERT_TRUE(test::Eventually([&] {
     const Status refused = allocate();
     return !refused && refused.error().code == ErrorCode::kNoSpace;
@@ -117,7 +118,8 @@ TEST_F(ClientFull, DeletingMakesRoomForAnAllocation) {
   client.Close(std::move(file));
 }
 
-// Two servers are full and the third is not: part of a chain has stored what was refused.
+// Two chunkservers fill up while the third has room, so the third may store a write that the others refuse. Those bytes
+// must not appear in the file.
 TEST_F(ClientFull, WhereOnlySomeServersAreFull) {
   Engine& e = client.engine();
   cluster.StopChunk(2);
@@ -146,7 +148,8 @@ TEST_F(ClientFull, WhereOnlySomeServersAreFull) {
   client.Close(std::move(file));
 }
 
-// The metaserver hears of a close only a moment later.
+// The client reports a close to the metaserver with a short delay. Even so, a closed O_TMPFILE file must not count
+// against the quota when the next file is created.
 TEST(ClientSpace, AClosedFileWithoutANameLeavesItsQuotaAtOnce) {
   InProcessCluster cluster;
   Client client(cluster);
@@ -168,7 +171,8 @@ TEST(ClientSpace, WritesAreGatheredWhileThereIsPlenty) {
   InProcessCluster cluster;
   Client client(cluster);
   HandlePtr file = client.Create("file");
-  EXPECT_TRUE(test::Eventually([&] {  // the metaserver's word is on its way
+  // Retry, because the client buffers writes only once the metaserver has reported enough free space.
+  EXPECT_TRUE(test::Eventually([&] {
     client.Write(*file, 0, "some bytes");
     return client.engine().dirty_bytes() > 0;
   }));

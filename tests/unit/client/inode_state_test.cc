@@ -1,4 +1,4 @@
-// The rules that the parts of an InodeState keep.
+// Tests the classes that make up a client's state for one inode (InodeState), each on its own.
 #include "client/state/inode_state.h"
 
 #include <gtest/gtest.h>
@@ -55,7 +55,7 @@ TEST(FileLeaseTest, WhatWasWrittenUnderALostLeaseNamesTheFileItWasWrittenFor) {
   EXPECT_EQ(lease.expected_change(), 7u);
   lease.OwnChange(8);
   EXPECT_EQ(lease.expected_change(), 8u);
-  lease.OwnChange(10);  // others have changed it between
+  lease.OwnChange(10);  // the counter skipped 9, so another client changed the file too
   EXPECT_EQ(lease.expected_change(), 8u);
   lease.ForgetExpectedChange();
   EXPECT_EQ(lease.expected_change(), 0u);
@@ -118,7 +118,8 @@ TEST(UncommittedTest, ACommitTakesWhatIsAppliedAndLeavesWhatCameSince) {
   EXPECT_EQ(file.end(), 0u);
 }
 
-// Where HasSent says no, whatever stands behind the end of the file is a dead client's, and is cleared.
+// HasSent must stay true until every write sent to the chunk is committed. Once it is false, bytes beyond the end of
+// the file are taken for the leftovers of a dead client, and are cleared.
 TEST(UncommittedTest, AChunkIsSettledWhenAllThatWasSentThereIsCommitted) {
   Uncommitted file;
   file.Send(3, ChunkId(5));

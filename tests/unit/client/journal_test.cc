@@ -64,7 +64,7 @@ TEST_F(JournalFile, GrowsAndGivesIdleMemoryBack) {
 
 TEST_F(JournalFile, KnowsTheTouchedBytesOfEachBufferUntilItsMemoryGoesBack) {
   const auto journal = Open();
-  std::vector<Buffer> buffers(100);  // more than a segment
+  std::vector<Buffer> buffers(100);  // enough to need more than one of the journal's memory segments
   for (Buffer& buffer : buffers) {
     buffer = journal->NewBuffer();
     size_t* touched = journal->TouchedBytes(buffer.data());

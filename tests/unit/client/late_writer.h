@@ -1,4 +1,4 @@
-// LateWriter: writes to files at the moment at which somebody else replaces or removes them.
+// LateWriter: writes to files just as another client replaces or removes them, to check that such writes are not lost.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -10,7 +10,8 @@
 
 namespace shoal::test {
 
-// Opens all files of a directory. Once one has lost its name, it writes to each of the others. Owner: a test.
+// Opens all files of a directory for writing. As soon as one of them is unlinked or replaced, a background thread
+// writes to each file that still has a name. Owned by a test.
 class LateWriter {
  public:
   LateWriter(FileSystem& fs, const std::string& directory) {
@@ -26,7 +27,8 @@ class LateWriter {
     });
   }
 
-  // Expects that each file that was written under its name still has that. Returns how many there are.
+  // Stops the thread, and checks that no file that still had a name after the thread's write has lost it since. Returns
+  // the number of such files.
   size_t ExpectNothingLost() {
     thread_ = {};
     for (const File* file : written_) EXPECT_TRUE(HasName(*file));

@@ -6,7 +6,8 @@
 namespace shoal {
 namespace {
 
-// Its client would discard the lease, and lose its turn.
+// A client ignores a lease that it requested before it answered a recall. So the metaserver must not grant one to such
+// a request: the client would lose its turn to use the inode.
 TEST(LeaseTurns, ARequestThatCrossesARecallGetsNoLease) {
   test::InProcessCluster cluster;
   test::Raw holder(cluster.meta_address(), ClusterKey::ForTest()), rival(cluster.meta_address(), ClusterKey::ForTest());

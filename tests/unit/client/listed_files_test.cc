@@ -1,4 +1,5 @@
-// Files that are read after a listing: what is fetched ahead of programs, and that they read the truth all the same.
+// Tests reading files after listing their directory: what the client prefetches, and that prefetching never makes a
+// program read outdated data.
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -40,7 +41,8 @@ class ListedFiles : public testing::Test {
     bytes.resize(size, 'x');
     return bytes;
   }
-  // `maker` keeps its exclusive leases.
+  // Creates `directories` directories with `each` files of `bytes` bytes. The client `maker` keeps its exclusive leases
+  // on them.
   void Make(int directories, int each, size_t bytes) {
     size = bytes;
     for (int d = 0; d < directories; ++d) {
@@ -57,9 +59,11 @@ class ListedFiles : public testing::Test {
     Make(directories, each, bytes);
     ASSERT_TRUE(maker.Stop());
   }
-  // Gives the files in the order of `grep -r`.
+  // Lists the tree recursively through `reader`, and appends its files to `files` in the order in which `grep -r` would
+  // read them.
   void List(InodeId directory = kRootInode) {
-    ASSERT_TRUE(reader.Run(reader.engine().GetAttr(user, directory)));  // as a kernel does; it brings the lease
+    // A kernel calls getattr before it lists a directory. That gets the client a lease on the directory.
+    ASSERT_TRUE(reader.Run(reader.engine().GetAttr(user, directory)));
     const Result<DirPage> page = reader.Run(reader.engine().ReadDir(user, directory, 0, 1024, 1 << 20, true));
     ASSERT_TRUE(page && page->end);
     for (const DirEntry& entry : page->entries) {
@@ -89,7 +93,8 @@ class ListedFiles : public testing::Test {
     return Questions() - before;
   }
 
-  // Changes four files from `first` on, in each way that makes what is known of them wrong, and reads them.
+  // Has `other` change the four files from index `first` on: it overwrites one, truncates one, replaces one and makes
+  // one unreadable. Checks that `reader` sees each change.
   void ExpectChangesSeen(Client& other, size_t first) {
     const File &written = files[first], &cut = files[first + 1], &replaced = files[first + 2],
                &hidden = files[first + 3];
@@ -196,7 +201,7 @@ TEST_F(ListedFiles, LocationsEndWithAnyChange) {
   List();
   ReadFirst(2);
   files.clear();
-  List();  // with locations, as files are being read
+  List();  // The client has been reading files, so this listing also fetches their chunk locations.
   ExpectChangesSeen(other, 100);
   ExpectChangesSeen(reader, 90);
 }

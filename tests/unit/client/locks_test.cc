@@ -1,4 +1,5 @@
-// Locks that a client keeps by itself: they cost no requests, and everybody sees them as if the metaserver had them.
+// Tests file locks that the metaserver has delegated to a client. The client grants them without requests, and all
+// clients must see the same locks as if the metaserver managed them.
 #include <future>
 #include <random>
 
@@ -21,7 +22,7 @@ class DelegatedLocks : public testing::Test {
   void SetUp() override { NewFile("first"); }
   void TearDown() override { CloseFile(); }
 
-  // `keeper` has its exclusive lease.
+  // Creates and writes a file through the client `keeper`, which then holds the exclusive lease on it.
   void NewFile(const std::string& name) {
     file = keeper.Create(name);
     inode = file->inode();
@@ -47,7 +48,8 @@ class DelegatedLocks : public testing::Test {
   uint64_t Calls(const std::string& method) {
     return cluster.meta().metrics().counter("shoal_metaserver_calls_total", "", "method=\"" + method + "\"").value();
   }
-  // Afterwards the metaserver takes byte 1 for locked and byte 2 for free, and the opposite is true.
+  // Locks byte 1 until the file's locks are delegated to the client `keeper`. Then unlocks it and locks byte 2 locally.
+  // The metaserver is left believing that byte 1 is locked and byte 2 is free.
   void KeepAndChange() {
     ASSERT_TRUE(Eventually([&] {
       const uint64_t before = Calls("SET_LOCK");
@@ -217,7 +219,8 @@ TEST(LostLocks, DoNotPushOutThoseOfTheNextSession) {
   client.Close(std::move(file));
 }
 
-// Whoever decides, each answer is that of one table.
+// Runs random lock calls on two clients. Whether a client or the metaserver decides a call, the result must match that
+// of a single LockTable.
 TEST_F(DelegatedLocks, AnswerAsOneTableDoes) {
   std::mt19937_64 random(1);
   int steps = 0;

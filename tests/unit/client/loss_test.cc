@@ -1,4 +1,5 @@
-// All servers lose their power, the client lives on: no fsync may call safe what is gone. Scripted servers.
+// Tests a client that survives a power cut of all servers: fsync must fail if unsynced writes were lost. Uses fake
+// servers.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <linux/falloc.h>
@@ -8,7 +9,9 @@
 namespace shoal::client {
 namespace {
 
-constexpr uint64_t kDoubt = 1000;  // a transaction later than all that were known before
+// The transaction number that the fake metaserver reports for the power cut. It is higher than any that the client has
+// seen, so all of the client's unsynced writes may be lost.
+constexpr uint64_t kDoubt = 1000;
 
 template <typename Response>
 FakeServer::Hook TellDoubt() {
@@ -31,7 +34,8 @@ class ClientLoss : public testing::Test {
     ASSERT_TRUE(c.Write(*file, 0, bytes));
     ASSERT_TRUE(c.Run(c.engine->Flush(*file)));
   }
-  // All servers come back with this, and a recovery has raised the chunk's version.
+  // Simulates the servers' return after a power cut: the chunk now holds `stored` under a higher version, and replies
+  // to FSYNC warn that unsynced writes may be lost.
   void ComeBackWith(const std::string& stored) {
     ++version;
     c.server_loop.Sync([&] {
@@ -81,7 +85,8 @@ Task<void> SyncInVain(FakeCluster* c) {
   EXPECT_FALSE(synced);
 }
 
-// Both who closes the file and who writes out all files wait for the same commit, and then drop what is known of it.
+// Release and SyncAll wait for the same commit, and then both discard the client's state of the file. The client must
+// still remember the unsynced write, so that a later fsync reports its loss.
 TEST_F(ClientLoss, OfAFileThatTwoHaveDropped) {
   ASSERT_TRUE(c.Write(*file, 0, bytes));
   std::promise<void> committing;

@@ -1,4 +1,5 @@
-// What a power cut has taken from the metaserver is replayed, or else reported by the next sync.
+// Tests changes that the metaserver loses in a power cut: the client must either replay them, or report the loss at its
+// next sync.
 #include "tests/support/client.h"
 #include "tests/support/relay.h"
 #include "tests/unit/client/operator.h"
@@ -22,7 +23,8 @@ class LostChanges : public testing::Test {
     cluster.StopMeta();
     cluster.StartMeta();
   }
-  // The metaserver answers when it has stopped waiting for the writer.
+  // Waits until the restarted metaserver serves requests again, which it does once it stops waiting for the
+  // disconnected writer to return.
   void AwaitService() {
     test::Client other(cluster);
     ASSERT_TRUE(other.Run(other.engine().FsyncDir(cred, kRootInode)));
@@ -87,7 +89,9 @@ TEST_F(LostChanges, DoNotIncludeTheTimesOfASyncedOverwrite) {
   cluster.CutPowerOfMeta();
   test::Client other(cluster);
   const Attr now = other.Run(other.engine().GetAttr(cred, file->inode())).value();
-  EXPECT_EQ(now.change, synced.change + 1);  // the commit, and then the write that is presumed of the absent writer
+  // The commit must have survived. The counter is one higher, because the metaserver assumes that the disconnected
+  // writer wrote again.
+  EXPECT_EQ(now.change, synced.change + 1);
   EXPECT_GE(now.mtime_ns, synced.mtime_ns);
   relay.Heal();
   EXPECT_EQ(Content(), "new");

@@ -1,4 +1,5 @@
-// A client loses its leases while it still has to write: what others have changed since stays as it is.
+// Tests a client that loses its leases while it still has writes to send. It must not overwrite what other clients have
+// changed since.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 
@@ -32,7 +33,9 @@ TEST(LostLease, AfterALossOnlyWhatWasWrittenBeforeItIsGivenUp) {
   EXPECT_EQ(c.store.begin()->second, "new");
 }
 
-// Else the successor lets others change the file, and what was written under the lease is given up.
+// A client stops trusting its lease when the metaserver is silent, but must still list it as held when it reconnects.
+// Otherwise a new primary would let other clients change the file, and the writes buffered under the lease would be
+// discarded.
 TEST(LostLease, OneThatWasGivenUpForSilenceIsClaimedFromTheNextPrimary) {
   FakeCluster c;
   c.meta.SetHook(pb::OPEN_SESSION, [&c](Request& request) {
@@ -57,7 +60,8 @@ TEST(LostLease, OneThatWasGivenUpForSilenceIsClaimedFromTheNextPrimary) {
     EXPECT_TRUE(test::Eventually([&] { return c.meta.Count(pb::OPEN_SESSION) > before; }));
     return std::ranges::count(c.meta.sessions.back().exclusive(), inode.value) > 0;
   };
-  // The attributes come from the cache until it is trusted no more.
+  // Detect when the client stops trusting its lease: GetAttr succeeds from the cache until then, and afterwards gets
+  // this error.
   c.meta.SetHook(pb::GET_ATTR, AnswerError(ErrorCode::kAccessDenied));
   const auto created = std::chrono::steady_clock::now();
   ASSERT_TRUE(test::Eventually([&] { return !c.Run(c.engine->GetAttr(c.cred, inode)); }));
@@ -68,7 +72,7 @@ TEST(LostLease, OneThatWasGivenUpForSilenceIsClaimedFromTheNextPrimary) {
   EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
 }
 
-// The session goes on, but its leases are lost.
+// Answers OPEN_SESSION by resuming the session, but reporting that its leases are lost.
 bool ResumeWithoutLeases(Request& request) {
   pb::OpenSessionRequest message;
   EXPECT_TRUE(request.Parse(message));
@@ -83,7 +87,8 @@ bool ResumeWithoutLeases(Request& request) {
   return true;
 }
 
-// The leases are lost while the first request of this method has no answer; meanwhile somebody else changes all files.
+// Makes the fake metaserver close the connection instead of answering the first `method` request. When the client
+// reconnects, its leases are lost and all files appear changed by another client.
 void LoseLeasesDuring(FakeCluster& c, pb::Method method) {
   c.meta.SetHook(pb::OPEN_SESSION, ResumeWithoutLeases);
   c.meta.SetHook(method, [&c, first = true](Request& request) mutable {
@@ -109,7 +114,9 @@ TEST(LostLease, AGrantThatALossOvertookIsNotUsed) {
   }
 }
 
-// A snapshot that was taken in between has not paused this client.
+// Reporting a failed replica while syncing a closed file also gives the client permission to write the chunk (a grant).
+// The next write must ask for a new grant, because a snapshot taken meanwhile would not have paused this client's
+// writes.
 TEST(LostLease, AGrantFromTheSyncOfAClosedFileIsNotUsed) {
   FakeCluster c;
   c.Start();
@@ -152,7 +159,7 @@ TEST(LostLease, ACommitThatWaitsForASlotDuringTheLossIsCompared) {
   c.options.gather_age = 10ms;
   c.Start();
   std::vector<HandlePtr> files;
-  for (int i = 0; i < 9; ++i) {  // one more than there are slots
+  for (int i = 0; i < 9; ++i) {  // one more than the session's 8 request slots, so one commit must wait
     files.push_back(c.Create(O_RDWR));
     ASSERT_TRUE(c.Write(*files.back(), 0, "a"));
     ASSERT_TRUE(c.Run(c.engine->Flush(*files.back())));
@@ -167,7 +174,8 @@ TEST(LostLease, ACommitThatWaitsForASlotDuringTheLossIsCompared) {
   }));
   c.meta.SetHook(pb::COMMIT_WRITE, nullptr);
   c.server_loop.Sync([&] {
-    for (auto& [inode, attr] : c.meta.attrs) attr.set_change(attr.change() + 10);  // somebody else
+    // Simulate changes to all files by another client.
+    for (auto& [inode, attr] : c.meta.attrs) attr.set_change(attr.change() + 10);
     c.meta.client.lock()->Close(Error{ErrorCode::kUnavailable, "as the test says"});
   });
   for (HandlePtr& file : files) {
@@ -177,7 +185,9 @@ TEST(LostLease, ACommitThatWaitsForASlotDuringTheLossIsCompared) {
   }
 }
 
-// After a loss a commit is executed while a grant is on its way: both name the change that was known.
+// After the leases are lost, a commit and a GRANT_WRITE request are both in flight, and both expect the same change
+// counter. The commit raises the counter, so GRANT_WRITE is refused. The client must recognise its own change and ask
+// again.
 TEST(LostLease, ACommitOfItsOwnIsNotTakenForAnothersChange) {
   FakeCluster c;
   c.options.gather_age = 10ms;
@@ -208,7 +218,7 @@ TEST(LostLease, ACommitOfItsOwnIsNotTakenForAnothersChange) {
     EXPECT_TRUE(request.Parse(message));
     if (!std::exchange(lost, true)) {
       request.connection()->Close(Error{ErrorCode::kUnavailable, "as the test says"});
-      commit.reset();  // it is sent again
+      commit.reset();  // the client resends the commit after it reconnects
       return true;
     }
     if (done || message.expected_change() == 0) return false;

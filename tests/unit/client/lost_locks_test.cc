@@ -1,4 +1,5 @@
-// Locks that are lost, and more locks and waits than one message or one connection used to have room for.
+// Tests a client that loses its file locks, and clients with more locks, open files or waiting requests than fit in one
+// message or within a connection's limit on requests.
 #include <future>
 #include <latch>
 
@@ -30,7 +31,8 @@ class LockHolder : public testing::Test {
   }
   void SetUp() override {
     file = holder.Create("file");
-    ASSERT_TRUE(Eventually([&] {  // it gathers when it has heard that there is room
+    // Retry, because the client buffers writes only once the metaserver has reported enough free space.
+    ASSERT_TRUE(Eventually([&] {
       holder.Write(*file, 0, "old");
       return engine.dirty_bytes() > 0;
     }));
@@ -42,7 +44,8 @@ class LockHolder : public testing::Test {
   static ErrorCode Lock(Client& client, const Handle& handle, uint64_t owner, LockRange range = kWhole) {
     return CodeOf(client.Run(client.engine().SetLock(client.cred(), handle, owner, false, range, 0)));
   }
-  // Gives what the next holder reads. The first one has not noticed anything yet.
+  // Disconnects the lock's holder and ends its session, without the holder noticing. Then another client locks and
+  // reads the file. Returns what that client read.
   std::string CutOffAndTakeOver() {
     relay.LoseRequests();
     relay.LoseAnswers();
@@ -59,13 +62,13 @@ class LockHolder : public testing::Test {
     client.Close(std::move(anew));
     return seen;
   }
-  // Tasks of one client that are all under way at once.
+  // Starts all the given tasks at once on a client's event loop.
   class Together {
    public:
     Together(Client& client, std::vector<Task<Status>> tasks) : left_(static_cast<ptrdiff_t>(tasks.size())) {
       client.Run(Begin(std::move(tasks)));
     }
-    // Waits for them, and gives how many have succeeded.
+    // Waits for all tasks to finish, and returns how many succeeded.
     size_t Good() {
       left_.wait();
       return good_;
@@ -115,7 +118,8 @@ TEST_F(LockHolder, FailsInEverythingOnceTheLockIsLost) {
   holder.Close(std::move(bystander));
 }
 
-// The next holder has only read so far: the file's change counter says nothing against them.
+// The lock's next holder has only read the file, so its change counter is unchanged and would not stop the first
+// holder's buffered writes. Those must be discarded anyway.
 TEST_F(LockHolder, NeverStoresWhatWasGatheredUnderIt) {
   holder.Write(*file, 0, "newer");
   ASSERT_EQ(CutOffAndTakeOver(), "old");
@@ -175,7 +179,8 @@ TEST_F(LockHolder, LosesOnlyWhatARestartedMetaserverDoesNotGiveBack) {
   relay.LoseRequests();
   cluster.StopMeta();
   cluster.StartMeta();
-  Operator anew(cluster.meta_address());  // the other one may not have noticed yet that its connection has ended
+  // Use a new connection, because `admin` may not have noticed yet that the restart closed its own.
+  Operator anew(cluster.meta_address());
   EXPECT_EQ(anew.Open(rival).lost_locks_size(), 0);
   relay.Heal();
   ASSERT_TRUE(holder.Run(engine.StatFs(holder.cred())));
@@ -186,7 +191,8 @@ TEST_F(LockHolder, LosesOnlyWhatARestartedMetaserverDoesNotGiveBack) {
 }
 
 TEST_F(LockHolder, KeepsMoreLocksThanOneMessageHasRoomFor) {
-  constexpr uint64_t kMany = 110'000, kFar = uint64_t{1} << 62;  // numbers that take many bytes
+  // Huge offsets and owner ids take many bytes as varints, so the list of locks exceeds one message.
+  constexpr uint64_t kMany = 110'000, kFar = uint64_t{1} << 62;
   HandlePtr many = holder.Create("many");
   for (uint64_t first = 0; first < kMany; first += 1000) {
     std::vector<Task<Status>> tasks;
@@ -232,7 +238,8 @@ TEST_F(LockHolder, DelaysNothingElseOfAClientThatWaitsForItThousandsOfTimes) {
   EXPECT_EQ(waiting.Good(), 4200u);
 }
 
-// As a client of an earlier version does, which sends all its waits.
+// Sends 4200 blocking lock requests on one connection, as an older client may. That exceeds the connection's limit of
+// 4096 requests in progress, yet the metaserver must still answer a further request on it.
 TEST_F(LockHolder, IsHeardBehindThousandsOfWaits) {
   constexpr uint64_t kWaits = 4200;
   pb::SetLockRequest request;

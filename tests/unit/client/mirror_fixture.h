@@ -1,4 +1,5 @@
-// Two clusters in this process, for tests of mirroring.
+// MirrorTest: a fixture that runs two clusters in this process, for tests that mirror a directory from one to the
+// other.
 #pragma once
 
 #include <fmt/format.h>
@@ -13,14 +14,16 @@
 
 namespace shoal::test {
 
-// The value of a call that must succeed; else the test ends.
+// Returns the value of `result`. If it is an error, throws an exception with the caller's location, which fails the
+// test.
 template <typename T, typename E>
 T Surely(std::expected<T, E> result, std::source_location at = std::source_location::current()) {
   if (!result) throw std::runtime_error(fmt::format("{}:{}: {}", at.file_name(), at.line(), result.error().message));
   if constexpr (!std::is_void_v<T>) return std::move(*result);
 }
 
-// A directory with two clients: a user's, whose root it is, and the mirror's.
+// The source or target directory of a mirror. Tests access it through `fs`, whose root it is. The mirror uses a
+// separate client, `place`.
 struct MirroredTree {
   using Content = std::map<std::string, std::string>;
 
@@ -34,7 +37,7 @@ struct MirroredTree {
     for (const SnapshotInfo& one : Surely(fs->ListSnapshots("/"))) names.push_back(one.name);
     return names;
   }
-  // Where a file has data, and which.
+  // Returns a text with the offsets and the checksum of each range of the file that is not a hole.
   std::string Data(const std::string& path) const {
     std::string text;
     const File file = Surely(fs->Open(path));
@@ -46,12 +49,13 @@ struct MirroredTree {
     }
     return text;
   }
-  // All that a mirror keeps, by path.
+  // Returns, by path, a text with the attributes and content that a mirror must preserve. Describes the live tree, or
+  // `snapshot` if given.
   Content Read(const std::string& snapshot = "") const {
     const std::string top = snapshot.empty() ? "" : ".snapshots/" + snapshot + "/";
     Content all{{".", ""}};
     std::map<uint64_t, std::string> first_names;
-    for (auto& [name, text] : all) {  // it grows meanwhile
+    for (auto& [name, text] : all) {  // the loop adds each directory's entries to `all`, and visits them later
       const std::string path = top + name;
       const FileInfo info = Surely(fs->Lstat(path));
       text =
@@ -75,7 +79,7 @@ struct MirroredTree {
   api_internal::MirrorPlace place;
 };
 
-// Each test has new directories: `from_` in one cluster, `to_` in the other.
+// Gives each test two new directories: the source `from_` in one cluster, and the target `to_` in another.
 class MirrorTest : public ApiTest {
  protected:
   static void SetUpTestSuite() {
@@ -99,7 +103,8 @@ class MirrorTest : public ApiTest {
             {api_internal::Shared::Make(link, {.uid = uid, .gid = uid}, kRootInode), path, path}};
   }
 
-  // The round is given up once `stop` holds.
+  // Runs one mirror round from from_ to to_. If `stop` is given, another thread polls it, and cancels the round once it
+  // returns true.
   Result<MirrorResult> Try(bool overwrite = false, const std::function<bool()>& stop = {}) {
     work_ = std::make_shared<api_internal::MirrorWork>();
     const std::jthread watcher([&](const std::stop_token& over) {
@@ -122,7 +127,8 @@ class MirrorTest : public ApiTest {
     ExpectSame(wanted, to_.Read(result.snapshot));
     return result;
   }
-  // And nothing changes.
+  // Checks that a mirror round fails with `code` and a message that contains `words`, and that it changes neither the
+  // target nor either side's snapshots.
   void ExpectRefused(ErrorCode code, const std::string& words) {
     const auto state = [&] { return std::tuple(to_.Read(), to_.Snapshots(), from_.Snapshots()); };
     const auto before = state();

@@ -1,4 +1,4 @@
-// What a mirror refuses, and how it goes on after a mishap.
+// Tests which sources and targets a mirror refuses, and how it continues after an error or interference.
 #include "client/mirror/mirror_history.h"
 #include "common/cluster/file_flags.h"
 #include "tests/unit/client/late_writer.h"
@@ -113,7 +113,8 @@ TEST_F(MirrorTest, NeverOverwritesWhatIsWrittenDuringARound) {
   Mirror();
   from_.Put("file", std::string(16 << 20, 'x'));
   std::once_flag once;
-  // Meanwhile the source gives the round nothing.
+  // Write to the target while blocking the event loop of the source's client, so that the mirror round can't read any
+  // more source data meanwhile.
   const auto write = [&] { from_.place.shared->link->loop.Sync([&] { to_.Put("file", "precious", 1 << 30); }); };
   (void)Try(false, [&] { return work_->planned > 0 && (std::call_once(once, write), false); });
   std::call_once(once, write);
@@ -149,7 +150,8 @@ TEST_F(MirrorTest, GoesOnWithoutTheTargetsSnapshot) {
   EXPECT_EQ(from_.Snapshots().size(), 1u);
 }
 
-// So it looks after a restore from a backup, too.
+// A source restored from a backup also lacks the last mirrored snapshot. The target may then have the newer data, so
+// the mirror must not overwrite it unasked.
 TEST_F(MirrorTest, RefusesASourceThatHasLostItsSnapshot) {
   from_.Put("stays", "data");
   from_.Put("goes", "data");

@@ -1,4 +1,4 @@
-// What a mirror copies, and how little it sends.
+// Tests that a mirror makes its target equal to the source, and sends only what has changed.
 #include <linux/falloc.h>
 
 #include "tests/support/relay.h"
@@ -8,7 +8,8 @@
 namespace shoal::test {
 namespace {
 
-// Few names, so that they meet; most changes that make no sense are refused.
+// Attempts one random change to the tree. Uses only five names per directory, so that changes often hit the same files.
+// Many attempts fail, which is ignored.
 void ChangeMirroredTree(FileSystem& fs, std::mt19937_64& random) {
   const auto pick = [&] {
     std::string path;
@@ -138,7 +139,8 @@ TEST_F(MirrorTest, ResumesInsideAFile) {
 TEST_F(MirrorTest, FindsWrongBytesBehindTheRightSizeAndTime) {
   for (const size_t size : {100, 300'001}) {
     from_.Put("file", std::string(size, 'x'));
-    Surely(to_.fs->DeleteSnapshot("/", Mirror().snapshot));  // as if the round had not finished
+    // Delete the target's snapshot, as if the mirror round had not finished.
+    Surely(to_.fs->DeleteSnapshot("/", Mirror().snapshot));
     const FileTime time = Surely(to_.fs->Stat("file")).modified;
     to_.Put("file", "y", size / 2);
     Surely(to_.fs->Utimens("file", time, time));

@@ -1,4 +1,4 @@
-// Operator: asks the metaserver without an engine.
+// Operator: sends requests straight to the metaserver, without the client library's retries or caches.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -9,7 +9,8 @@
 
 namespace shoal::client {
 
-// Owner: a test; on its thread. Errors fail the test.
+// A connection to the metaserver on which a test sends raw requests, such as listing or evicting clients. Use it on the
+// test's thread. A failed request fails the test.
 class Operator {
  public:
   explicit Operator(const Address& meta) : loop_("operator") {
@@ -32,7 +33,7 @@ class Operator {
     EXPECT_TRUE(RunOn(loop_, SendListsAhead(Connected(), &request)));
     return Ask<pb::OpenSessionResponse>(pb::OPEN_SESSION, request);
   }
-  // The n-th oldest.
+  // Returns the metaserver's entry for the n-th oldest client session, counting from 0.
   pb::ListClientsResponse::Client Listed(int n) {
     return Ask<pb::ListClientsResponse>(pb::LIST_CLIENTS, pb::ListClientsRequest()).clients().at(n);
   }

@@ -1,4 +1,5 @@
-// After a lost session, buffered writes outlive their client's own changes of the file, and never another client's.
+// Tests writes that are still buffered when a client loses its session. They must be stored if only that client has
+// changed the file meanwhile, and discarded if another client has.
 #include <future>
 
 #include "common/proto/admin.pb.h"
@@ -9,7 +10,7 @@
 namespace shoal::client {
 namespace {
 
-// The parameter: whether another client writes while the first is cut off.
+// The parameter says whether another client writes the file while the first client is disconnected.
 class OwnChanges : public testing::TestWithParam<bool> {
  protected:
   static ClientOptions Gathering() {
@@ -21,7 +22,8 @@ class OwnChanges : public testing::TestWithParam<bool> {
     directory = writer.Run(engine.Mkdir(cred, kRootInode, "directory", 0755))->inode;
     file = writer.Create("file", directory);
     inode = file->inode();
-    ASSERT_TRUE(test::Eventually([&] {  // it gathers when it has heard that there is room
+    // Retry, because the client buffers writes only once the metaserver has reported enough free space.
+    ASSERT_TRUE(test::Eventually([&] {
       writer.Write(*file, 0, "first");
       return engine.dirty_bytes() > 0;
     }));
@@ -44,13 +46,15 @@ class OwnChanges : public testing::TestWithParam<bool> {
     ASSERT_TRUE(writer.Run(engine.StatFs(cred)));
     relay.LoseRequests();
   }
-  // A client predicts only shortly after an answer. If the machine stalls, the call stays unanswered instead.
+  // Starts a call that the client should complete without the metaserver's reply, and waits up to 2 s for it. The
+  // client does that only shortly after its last reply, so on a stalled machine the call stays pending instead.
   template <typename T>
   void Predicted(Task<T> call) {
     Begin(std::move(call));
     calls.back().wait_for(2s);
   }
-  // The metaserver executes the call, and the client never hears of it.
+  // Starts the call, and waits until the metaserver has executed it. The reply is dropped, so the client does not learn
+  // the outcome.
   template <typename T>
   void Unanswered(Task<T> call) {
     const uint64_t before = Counter();
@@ -58,7 +62,8 @@ class OwnChanges : public testing::TestWithParam<bool> {
     Begin(std::move(call));
     EXPECT_TRUE(test::Eventually([&] { return Counter() > before; }));
   }
-  // A file with a capability gets no asynchronous operations.
+  // Gives the file a capability attribute, so that the client waits for the metaserver in every operation on it. Also
+  // sets user.a, which one test removes.
   void MakeSynchronous() {
     ASSERT_TRUE(writer.Run(engine.SetXattr(cred, inode, "user.a", "1", 0)));
     ASSERT_TRUE(writer.Run(engine.SetXattr(cred, inode, "security.capability", "1", 0)));
@@ -128,21 +133,24 @@ TEST_P(OwnChanges, AnUnansweredCommit) {
   WriteAndLoseSession();
 }
 
-// The other client's write gives the file just the change counter that the first one has predicted.
+// The chmod has not reached the metaserver when the session ends. The other client's write then gives the file exactly
+// the change counter that the first client expects from its chmod, and must not be mistaken for that chmod.
 TEST_P(OwnChanges, APredictedChmodThatHasNotArrived) {
   CutOff();
   Predicted(Chmod());
   WriteAndLoseSession();
 }
 
-// The rename is executed after the other client's write, so the file's last change is the first client's.
+// The rename reaches the metaserver only after the other client's write. So the file's latest change is the first
+// client's own, which must not hide that write.
 TEST_P(OwnChanges, APredictedRenameThatHasNotArrived) {
   CutOff();
   Predicted(engine.Rename(cred, directory, "file", directory, "moved", 0));
   WriteAndLoseSession();
 }
 
-// The first client's predicted counter is ahead of the real one.
+// Three chmods have not reached the metaserver when the session ends, so the client's cached change counter is ahead of
+// the real one. A later append must still go to the real end of the file.
 TEST_P(OwnChanges, AnAppendAfterPredictionsThatHaveNotArrived) {
   CutOff();
   for (int i = 0; i < 3; ++i) Predicted(Chmod());

@@ -1,5 +1,5 @@
-// Each kind of client key against each kind of request, over the RPC layer of real servers in this process: the table
-// in docs/admin/security.md. And what a client with such a key gets done.
+// Tests each kind of client key against each kind of request, on real servers in this process, and compares the results
+// with the table in docs/admin/security.md. Also tests that a client with such a key can do its normal work.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 
@@ -62,7 +62,7 @@ class RightsTest : public testing::Test {
     request.set_name(name);
     return CodeOf(admin_.Ask<pb::RevokeClientKeyResponse>(pb::REVOKE_CLIENT_KEY, request));
   }
-  // By root, with some bytes.
+  // Creates a file of 8192 bytes as root, and then sets its mode, and its user and group to `owner`.
   InodeId File(const std::string& name, uint32_t mode, InodeId parent = kRootInode, uint32_t owner = 0) {
     HandlePtr file = root_.Create(name, parent);
     const InodeId inode = file->inode();
@@ -104,7 +104,7 @@ pb::OpenRequest OpenOf(InodeId inode, int flags) {
   return request;
 }
 
-// Who asks: at the metaserver, with a session; and at the first chunkserver.
+// Two connections made with one key: to the metaserver, with an open session, and to the first chunkserver.
 struct Asker {
   Asker(const InProcessCluster& cluster, const ClusterKey& key)
       : meta(cluster.meta_address(), key), chunk({"127.0.0.1", cluster.chunk_port(0)}, key) {
@@ -113,7 +113,7 @@ struct Asker {
   Raw meta, chunk;
 };
 
-// The rows of the table in docs/admin/security.md: what stands in the first column, and in the others.
+// Parses the table of rights in docs/admin/security.md. Returns a map from each row's first cell to its other cells.
 std::map<std::string, std::vector<std::string>> DocumentedRights() {
   std::ifstream file(test::SourceDir() + "/docs/admin/security.md");
   std::map<std::string, std::vector<std::string>> rows;
@@ -141,8 +141,8 @@ ErrorCode OpenAs(Asker& who, InodeId inode, int flags) {
   return CodeOf(who.meta.Ask<pb::OpenResponse>(pb::OPEN, OpenOf(inode, flags)));
 }
 
-// The replica of a file's first chunk that the first chunkserver has. `pass`: as the metaserver gives it to this
-// client.
+// Reads the first block of the extent's chunk from the first chunkserver, and returns the error code. `pass` is the
+// access token that the metaserver issued to this client for the chunk, or empty.
 ErrorCode ReadChunkAs(Asker& who, const pb::Extent& extent, const std::string& pass) {
   pb::ReadChunkRequest read;
   read.set_chunk(extent.chunk());
@@ -277,7 +277,8 @@ TEST_F(RightsTest, EachKeyAgainstEachRequest) {
   }
 }
 
-// Every method there is: what the table of methods does not name is refused by both servers.
+// Sends each RPC method that a client key is not allowed to call to both the metaserver and a chunkserver. Both must
+// refuse it.
 TEST_F(RightsTest, WhatIsForNobodyElseTakesTheClustersKey) {
   Asker any(cluster_, MakeKey(Rights("any", false, false))), reader(cluster_, MakeKey(Rights("reader", false, true)));
   const auto* methods = pb::Method_descriptor();
@@ -296,7 +297,8 @@ TEST_F(RightsTest, WhatIsForNobodyElseTakesTheClustersKey) {
   }
 }
 
-// A client may say that it has opened a file before, or that somebody has.
+// A request can claim that its file is already open, and that permissions were checked then. If the client's key
+// restricts it to one user, the metaserver must not believe that.
 TEST_F(RightsTest, AClientsWordCountsForNothing) {
   const InodeId shared = File("shared", 04644), secret = File("secret", 0600), locked = Directory("private", 0700, 0);
   const InodeId linked = File("linked", 0644, locked);
@@ -315,14 +317,16 @@ TEST_F(RightsTest, AClientsWordCountsForNothing) {
   attr.set_inode(shared.value);
   attr.set_opened_for_write(true);
   attr.set_kill_suid_sgid(true);
-  EXPECT_EQ(CodeOf(user.meta.Ask<pb::AttrResponse>(pb::SET_ATTR, attr)), ErrorCode::kOk);  // as chown(2) to nobody
+  // chown(2) with both ids -1 sends such a request too, so it succeeds. But it must not clear the set-id bits.
+  EXPECT_EQ(CodeOf(user.meta.Ask<pb::AttrResponse>(pb::SET_ATTR, attr)), ErrorCode::kOk);
   attr.set_size(0);
   EXPECT_EQ(CodeOf(user.meta.Ask<pb::AttrResponse>(pb::SET_ATTR, attr)), ErrorCode::kAccessDenied);
   auto now = root_.Run(root_.engine().GetAttr(root_.cred(), shared));
   ASSERT_TRUE(now);
   EXPECT_EQ(now->mode & 07777, 04644u);
   EXPECT_EQ(now->size, 8192u);
-  // Any of a file's names will do, and each time only those that it has.
+  // The user may open a file by inode number only if at least one of its current names is in a directory that the user
+  // can search.
   EXPECT_EQ(OpenAs(user, linked, O_RDONLY), ErrorCode::kAccessDenied);
   ASSERT_TRUE(root_.Run(root_.engine().Link(root_.cred(), linked, kRootInode, "second")));
   ASSERT_TRUE(root_.Run(root_.engine().SyncAll(root_.cred())));
@@ -333,7 +337,8 @@ TEST_F(RightsTest, AClientsWordCountsForNothing) {
   EXPECT_EQ(OpenAs(other, linked, O_RDONLY), ErrorCode::kAccessDenied);
 }
 
-// A client that comes back late says which inode its request has made before.
+// A client that resends a CREATE after losing its leases (`late`) names the inode that the first try created. Naming
+// another user's file in that way must not give access to it.
 TEST_F(RightsTest, AFileSaidToBeMadeBeforeNeedsThePermission) {
   const InodeId secret = File("secret", 0600), mine = File("mine", 0400, kRootInode, kUser);
   ASSERT_TRUE(root_.Run(root_.engine().SyncAll(root_.cred())));
@@ -384,14 +389,15 @@ TEST_F(RightsTest, AnImmutableFileIsSafeFromItsOwner) {
   EXPECT_EQ(CodeOf(user.meta.Ask<pb::OpenResponse>(pb::CREATE, create)), ErrorCode::kNotPermitted);
   EXPECT_EQ(CodeOf(user.meta.Ask<pb::GrantWriteResponse>(pb::GRANT_WRITE, grant)), ErrorCode::kNotPermitted);
   EXPECT_EQ(CodeOf(user.meta.Ask<pb::CommitWriteResponse>(pb::COMMIT_WRITE, commit)), ErrorCode::kNotPermitted);
-  // What was opened before goes on.
+  // A file that was opened for writing before it became immutable stays writable.
   ASSERT_TRUE(set_flags(0));
   EXPECT_EQ(OpenAs(user, mine, O_RDWR), ErrorCode::kOk);
   ASSERT_TRUE(set_flags(FS_IMMUTABLE_FL));
   EXPECT_EQ(CodeOf(user.meta.Ask<pb::GrantWriteResponse>(pb::GRANT_WRITE, grant)), ErrorCode::kOk);
 }
 
-// After a lost connection a client tells which locks it had.
+// A client that resumes its session lists the locks that it held. The metaserver must not restore a lock on a file that
+// the key's user may not open.
 TEST_F(RightsTest, ALockSaidToBeHeldNeedsThePermission) {
   const InodeId secret = File("secret", 0600), shared = File("shared", 0644);
   ASSERT_TRUE(root_.Run(root_.engine().SyncAll(root_.cred())));
@@ -402,7 +408,8 @@ TEST_F(RightsTest, ALockSaidToBeHeldNeedsThePermission) {
   EXPECT_TRUE(IsLocked(shared));
 }
 
-// The metaserver checks the locks one by one, and reads the file of each from the disk.
+// When a session resumes after a restart, the metaserver checks its locks one by one, and reads each file's inode from
+// disk. A lock that the client releases during these checks must stay released.
 TEST_F(RightsTest, ALockGivenUpWhileTheyAreCheckedStaysFree) {
   std::vector<InodeId> files;
   for (int i = 0; i < 20; ++i) {
@@ -414,10 +421,13 @@ TEST_F(RightsTest, ALockGivenUpWhileTheyAreCheckedStaysFree) {
   Asker user(cluster_, MakeKey(Rights("user", true, false)));
   cluster_.StopMeta();
   cluster_.StartMeta();
-  admin_.OpenSession();  // nobody gets a new lock before all are back
+  // Resume this session too, because a restarted metaserver grants no new locks until it stops waiting for its former
+  // clients.
+  admin_.OpenSession();
   pb::StatPathRequest root;
   root.set_path("/");
-  // Answered when it waits for nobody any more, so that the unlock is not held up either.
+  // This request is answered only once the metaserver has stopped waiting for clients to return. The unlock below is
+  // then not delayed by that wait.
   ASSERT_TRUE(admin_.Ask<pb::StatPathResponse>(pb::STAT_PATH, root));
   pb::SetLockRequest unlock;
   unlock.mutable_caller()->set_session(user.meta.session);
@@ -430,7 +440,8 @@ TEST_F(RightsTest, ALockGivenUpWhileTheyAreCheckedStaysFree) {
   EXPECT_FALSE(IsLocked(files.back()));
 }
 
-// Only its next sign of life tells whether it has the key as it was made anew.
+// A client reports which secret of its key it uses only in keep-alives. Until the first one, LIST_KEYS must show the id
+// 0 for it, since nobody knows yet whether it has a renewed key.
 TEST_F(RightsTest, TheListOfKeysShowsClientsThatHaveNotToldTheirs) {
   const ClusterKey key = MakeKey(Rights("user", true, false));
   Asker user(cluster_, key);
@@ -448,7 +459,8 @@ TEST_F(RightsTest, TheListOfKeysShowsClientsThatHaveNotToldTheirs) {
   EXPECT_EQ(keys(), std::vector<uint64_t>{KeyId(key.bytes)});
 }
 
-// A client may have made files already with the numbers that are reserved for it.
+// A client must not be able to create a file with an inode number that is reserved for another session, which may
+// already have used it.
 TEST_F(RightsTest, NobodyTakesNumbersReservedForAnother) {
   const InodeId home = Directory("home", 0755, kUser);
   const ClusterKey key = MakeKey(Rights("user", true, false));
@@ -466,7 +478,8 @@ TEST_F(RightsTest, NobodyTakesNumbersReservedForAnother) {
   EXPECT_EQ(CodeOf(first.meta.Ask<pb::OpenResponse>(pb::CREATE, create)), ErrorCode::kOk);
 }
 
-// `chmod 700 closed; ls closed/inner`, where the first is answered before the metaserver has executed it.
+// Simulates `chmod 700 closed; ls closed/inner`, where chmod returns before the metaserver has executed it. Even if the
+// listing arrives first, its path must be checked after the chmod.
 TEST_F(RightsTest, TheWayIsCheckedAfterEarlierRequests) {
   const InodeId closed = Directory("closed", 0, kUser);
   auto inner = root_.Run(root_.engine().Mkdir(root_.cred(), closed, "inner", 0755));
@@ -491,7 +504,8 @@ TEST_F(RightsTest, TheWayIsCheckedAfterEarlierRequests) {
   EXPECT_EQ(listed, ErrorCode::kOk);
 }
 
-// What chunkservers take.
+// With a client key, chunkservers must allow a read or write only if it carries a pass: an access token that the
+// metaserver issued for that key and chunk.
 TEST_F(RightsTest, ChunksOnlyWithTheMetaserversPass) {
   const InodeId shared = File("shared", 0644), mine = File("mine", 0644, kRootInode, kUser);
   ASSERT_TRUE(root_.Run(root_.engine().SyncAll(root_.cred())));
@@ -547,7 +561,8 @@ TEST_F(RightsTest, ChunksOnlyWithTheMetaserversPass) {
   EXPECT_NE(send(later), ErrorCode::kOk);
   EXPECT_EQ(send(write), ErrorCode::kOk);
 
-  // A copy of the other file, from where the metaserver has said that it is, and from elsewhere.
+  // Ask the chunkserver to copy the data from the other file's chunk. That must work only with both the token for
+  // reading that chunk (`pass`) and the metaserver's signature of the source server's address (`proof`).
   source.set_write_id(2);
   source.clear_checksums();
   source.add_checksums(BlockChecksum(reinterpret_cast<const uint8_t*>(std::string(4096, 'x').data()), 4096));
@@ -568,7 +583,7 @@ TEST_F(RightsTest, ChunksOnlyWithTheMetaserversPass) {
   from->set_proof(extent.replicas(1).proof());
   EXPECT_TRUE(copies());
 
-  // Within seconds.
+  // Soon after the key is revoked, the chunkserver must refuse reads with it.
   ASSERT_EQ(Revoke("user"), ErrorCode::kOk);
   EXPECT_TRUE(Eventually([&] { return ask(at) == ErrorCode::kAccessDenied; }));
   EXPECT_EQ(ask(whole), ErrorCode::kOk);
@@ -578,7 +593,8 @@ TEST_F(RightsTest, OneUserWorksAsUsual) {
   const InodeId home = Directory("home", 0755, kUser);
   Client user(cluster_.meta_address(), MakeKey(Rights("user", true, false)));
   Engine& e = user.engine();
-  // Whoever asks there, it is done as the user; also early, under leases.
+  // Whichever user calls the client, the files must be created as the key's user, even when the client answers without
+  // waiting for the metaserver.
   std::vector<InodeId> files;
   for (int i = 0; i < 20; ++i) {
     auto made = user.Run(e.Create(user.cred(), home, "f" + std::to_string(i), 0444, O_RDWR | O_EXCL));
@@ -599,7 +615,8 @@ TEST_F(RightsTest, OneUserWorksAsUsual) {
     EXPECT_EQ(check.Read(*file, 0, 10), "data " + std::to_string(i));
     check.Close(std::move(file));
   }
-  // What is open goes on over a restart of the metaserver, whatever its mode says.
+  // A file that is open for writing must stay writable across a restart of the metaserver, although its mode is
+  // read-only.
   auto kept = user.Run(e.Create(user.cred(), home, "kept", 0400, O_RDWR));
   ASSERT_TRUE(kept);
   user.Write(*kept->handle, 0, "before");
@@ -631,7 +648,7 @@ TEST_F(RightsTest, TheEndOfAKeyIsHeard) {
   EXPECT_NE(look(laptop).error().message.find("the key 'reader' was revoked"), std::string::npos);
   EXPECT_TRUE(Eventually([&] { return CodeOf(look(batch)) == ErrorCode::kAccessDenied; }));
   EXPECT_NE(look(batch).error().message.find("the key 'batch' expired"), std::string::npos);
-  // The name is free; and the register survives the metaserver.
+  // A revoked key's name can be reused. Both the new key and the revocation must survive a restart of the metaserver.
   const ClusterKey again = MakeKey(Rights("reader", false, true));
   cluster_.StopMeta();
   cluster_.StartMeta();

@@ -1,4 +1,5 @@
-// Under a key that squashes root, a client does its own work in a private home, and root gains nothing by that.
+// Tests a client whose key maps root to an unprivileged user. The client's background work, such as syncing closed
+// files, must succeed in a user's private directory, without giving root access to it.
 #include <sys/stat.h>
 
 #include <future>
@@ -16,7 +17,7 @@ namespace shoal::client {
 namespace {
 
 const Cred kRoot, kAnn{.uid = 1000, .gid = 1000};
-constexpr uint64_t kChunks = 5;  // more than a client keeps the locations of
+constexpr uint64_t kChunks = 5;  // a client caches a closed file's chunk locations only if it has at most 4 chunks
 
 class RootSquash : public testing::Test {
  protected:
@@ -38,7 +39,7 @@ class RootSquash : public testing::Test {
     ASSERT_TRUE(other.Run(other.engine().SetAttr(kRoot, home, change)));
   }
 
-  // Anybody could read and write the file, but for the home.
+  // Creates a file with mode 0666 in Ann's home directory, so that only the directory's permissions keep others out.
   template <typename Mount>
   HandlePtr Create(Mount& on) {
     HandlePtr file = on.Run(on.engine().Create(kAnn, home, "file", 0666, O_RDWR)).value().handle;
@@ -98,7 +99,8 @@ TEST_F(RootSquash, SyncsAClosedFile) {
   EXPECT_TRUE(mount.Stop());
 }
 
-// The metaserver no longer knows the session that has written.
+// After the eviction, the metaserver no longer knows which session wrote the file. The client must still be able to
+// sync it, by acting as the user who wrote it.
 TEST_F(RootSquash, SyncsAsTheWriterInALaterSession) {
   SaveChunks(mount);
   admin.Evict(1);
@@ -122,7 +124,8 @@ TEST_F(RootSquash, ASuccessorSyncsAClosedFile) {
   ExpectSynced(workers);
 }
 
-// After the restart, the successor reads the file back, and does not know who has written it.
+// After the metaserver restarts, the client reads its unsynced writes back to check them. That must work for a client
+// that took over from a crashed one, does not know who wrote the file, and finds the directory guarded by an ACL.
 TEST_F(RootSquash, ASuccessorChecksAFileBehindAnAcl) {
   GiveHomeTo(0);
   const std::string acl = AclValue({{AclEntry::kOwner, 7},
@@ -158,7 +161,8 @@ TEST_F(RootSquash, AStopIgnoresTheSyncsThatItCutsOff) {
   EXPECT_TRUE(stopped.get());
 }
 
-// A kernel releases the locks of a closed file with no credentials, and perhaps after the close.
+// The kernel releases a closed file's locks without credentials, so as root, and possibly after the close. That unlock
+// must succeed, although root may not lock the file.
 TEST_F(RootSquash, ReleasesALockAfterTheClose) {
   const LockRange all{.start = 0, .end = 100, .exclusive = true};
   HandlePtr file = Create(mount);

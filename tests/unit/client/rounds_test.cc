@@ -1,4 +1,4 @@
-// How many rounds of requests small files, their syncs and their renames take, against scripted servers.
+// Counts the requests and round trips that a client needs to sync, rename, read and close files. Uses fake servers.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/stat.h>
@@ -12,7 +12,8 @@ namespace {
 
 using test::Eventually;
 
-// A hook that answers with these transactions, one after the other.
+// Returns a hook that answers successive FSYNC requests, reporting each of `txns` in turn as the last durable
+// transaction.
 FakeServer::Hook AnswerFsyncs(std::vector<uint64_t> txns) {
   return [txns, next = size_t{0}](Request& request) mutable {
     request.Answer(pb::FsyncResponse(), Payload(), TxnId(txns.at(next++)));
@@ -22,7 +23,8 @@ FakeServer::Hook AnswerFsyncs(std::vector<uint64_t> txns) {
 
 class FsyncRounds : public testing::Test {
  protected:
-  // Until the commit and the first FSYNC are both at the metaserver, and the commit has no answer yet.
+  // Writes a new file and starts an fsync. Returns once the metaserver has received both the commit, which it leaves
+  // unanswered, and the first FSYNC. `durable` lists the transaction numbers for the replies to FSYNC.
   void Begin(std::vector<uint64_t> durable) {
     c.Start();
     file = c.Create(O_RDWR);
@@ -69,7 +71,8 @@ TEST_F(FsyncRounds, ItFailsWithTheCommit) {
   EXPECT_FALSE(synced.get());
 }
 
-// Commits of an overwrite and its fdatasync by an ordinary user, as of a database.
+// Returns how many commits the client sends when an unprivileged user overwrites a file with this `mode` and calls
+// fdatasync, as a database does.
 int CommitsOfAnOverwrite(uint32_t mode) {
   FakeCluster c;
   c.options.gather_age = 1h;
@@ -92,7 +95,8 @@ TEST(DataSyncRounds, AnOverwriteIsCommittedOnlyIfItClearsSetIdBits) {
   EXPECT_EQ(CommitsOfAnOverwrite(02755), 1);
 }
 
-// An overwrite and its fsync, until the chain, which has not answered yet, and the metaserver are both at work.
+// Tests an fsync after an overwrite, for which the client contacts the chunkservers and the metaserver in parallel. The
+// first chunkserver leaves the write unanswered until the test answers it.
 class OverwriteRounds : public testing::Test {
  protected:
   void SetUp() override {
@@ -154,7 +158,8 @@ TEST_F(OverwriteRounds, AnotherIfFsyncHasOvertakenTheCommit) {
   EXPECT_EQ(Since(pb::FSYNC), 2);
 }
 
-// The other commit tells of a filled hole, so that nothing is left to commit when FSYNC is answered.
+// While FSYNC is unanswered, a flush commits the file again, because the write filled a hole. So nothing is left to
+// commit when the reply arrives. But the reply does not cover that second commit, so the client must send FSYNC again.
 TEST_F(OverwriteRounds, AnotherIfFsyncHasOvertakenTheCommitOfAnotherThread) {
   c.meta.SetHook(pb::COMMIT_WRITE, [this, txn = uint64_t{0}](Request& request) mutable {
     pb::CommitWriteResponse response;
@@ -196,12 +201,14 @@ TEST_F(OverwriteRounds, ASizeIsCommittedOnlyBehindItsBytes) {
   ASSERT_TRUE(c.Write(*file, 0, "longer"));
   synced = c.Begin(c.engine->Fsync(*file, false));
   ASSERT_TRUE(Eventually([&] { return c.chunk[0]->Count(pb::WRITE_CHUNK) == 2; }));
-  EXPECT_TRUE(c.Run(c.engine->Lookup(c.cred, kRootInode, "f")));  // behind all that was sent
+  // Make a round trip to the metaserver, so that any commit sent earlier has arrived.
+  EXPECT_TRUE(c.Run(c.engine->Lookup(c.cred, kRootInode, "f")));
   EXPECT_EQ(Since(pb::COMMIT_WRITE), 0);
   EXPECT_TRUE(Apply());
 }
 
-// A new file is renamed where the client can't foresee the outcome, and the commit has no answer yet.
+// Tests renaming a newly written file while its commit is unanswered. The client can't predict the result of these
+// renames, so it waits for the metaserver's reply.
 class RenameRounds : public testing::Test {
  protected:
   void Start(bool early_commits) {
@@ -209,7 +216,7 @@ class RenameRounds : public testing::Test {
       pb::OpenSessionResponse response;
       response.set_session(1);
       response.set_timeout_ms(30000);
-      response.set_slots(256);  // early calls leave some to the others
+      response.set_slots(256);  // enough for asynchronous requests, which must leave some slots free
       response.set_cluster_uuid("test");
       response.set_early(true);
       response.set_early_commits(early_commits);
@@ -220,7 +227,8 @@ class RenameRounds : public testing::Test {
     c.options.gather_age = 1h;
     c.Start();
   }
-  // Whether the commit is an early call.
+  // Writes a new file, starts renaming it, and waits for its commit to arrive. Returns whether the commit was sent as
+  // an asynchronous request.
   bool Begin() {
     file = c.Create(O_RDWR);
     EXPECT_TRUE(c.Write(*file, 0, "new"));
@@ -230,7 +238,8 @@ class RenameRounds : public testing::Test {
     c.server_loop.Sync([&] { EXPECT_TRUE(c.held.back()->Parse(commit)); });
     return commit.caller().early() != 0;
   }
-  // A client makes early calls only shortly after an answer, so a stalled machine needs another try.
+  // Repeats Begin until the commit is sent as an asynchronous request. A client does that only shortly after its last
+  // reply, so a try can fail on a stalled machine.
   void BeginEarly() {
     for (int tries = 1; !Begin(); ++tries) {
       RefuseCommit();
@@ -278,7 +287,8 @@ TEST_F(RenameRounds, ItWaitsForTheCommitOfAnOlderMetaserver) {
   EXPECT_EQ(c.meta.Count(pb::RENAME), 0);
 }
 
-// A file of 2 MB that was just written, in a mount whose kernel would do the reading ahead.
+// Tests page-sized reads of a newly written file of 2 MB. The client is configured as in a mount, where read-ahead in
+// large files is left to the kernel.
 class PageReads : public testing::Test {
  protected:
   static constexpr size_t kSize = 2'000'000, kPage = 4096;
@@ -367,7 +377,8 @@ class ClosedFilesTest : public testing::Test {
       ASSERT_TRUE(c.Write(*files.back(), 0, "file " + std::to_string(i)));
     }
   }
-  // In one turn of the loop. How many groups have left by its end.
+  // Closes all files in one callback of the client's event loop. Returns how many groups of closed files the client has
+  // started sending to the chunkservers by the end of that callback.
   size_t CloseAll() {
     size_t left = 0;
     c.client_loop.Sync([&] {

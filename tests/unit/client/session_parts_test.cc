@@ -1,4 +1,4 @@
-// The parts of a Session that have no loop and no connection.
+// Tests the helper classes of a client's Session that need neither an event loop nor a connection.
 #include <gtest/gtest.h>
 
 #include "client/session/cluster_identity.h"

@@ -1,4 +1,5 @@
-// A client's session with a scripted metaserver: retries, resumption, what waits for whom.
+// Tests a client's session against a fake metaserver: retries, resuming after a lost connection, and which requests may
+// delay others.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <linux/falloc.h>
@@ -87,7 +88,8 @@ TEST(ClientSession, AResumeTellsOpenInodesAndLocks) {
   EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
 }
 
-// What was written under it is not yet at the metaserver: a new one must not tell others the file as it knows it.
+// A client that reconnects during a recall must list the lease as still held, because its write is not committed yet.
+// Otherwise a new metaserver would show other clients the file without that write.
 TEST(ClientSession, ALeaseThatIsBeingGivenUpIsStillHeld) {
   FakeCluster c;
   c.Start();
@@ -115,7 +117,8 @@ TEST(ClientSession, ALeaseThatIsBeingGivenUpIsStillHeld) {
   EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
 }
 
-// A program was started, or joined a group, since its credentials were read.
+// The client's copy of a process's credentials can be outdated, for example after exec or setgroups. So a refused
+// request is sent once more if the credentials have changed.
 TEST(ClientSession, WhatIsRefusedIsAskedOnceMoreIfTheCallerHasChanged) {
   FakeCluster c;
   auto now = std::make_shared<Cred>();
@@ -160,7 +163,7 @@ TEST(ClientSession, AnAbsentMetaserverIsATimeout) {
   TIMED(EXPECT_LT(steady_clock::now() - start, 5s));
 }
 
-// One request that waits at the metaserver neither ends the connection nor holds up the next one.
+// A request that the metaserver leaves unanswered must neither close the connection nor delay later requests.
 TEST(ClientSession, ARequestWithoutAnAnswerHoldsUpNobody) {
   FakeCluster c;
   c.options.timeout = 1s;
@@ -187,12 +190,13 @@ TEST(ClientSession, ARequestWithoutAnAnswerHoldsUpNobody) {
   EXPECT_EQ(c.meta.sessions.size(), 1u);
 }
 
-// The connection ends between two messages: the metaserver must hear that the rest is still missing.
+// The connection is lost while the client replays changes that the metaserver lost, between two HAND_IN messages. On
+// reconnecting, the client must report that it still has those changes, and replay them again.
 TEST(ClientSession, AHandInThatWasCutOffIsDoneAgain) {
   FakeCluster c;
   c.Start();
   c.meta.SetHook(pb::MKDIR, [txn = uint64_t{10}](Request& request) mutable {
-    pb::AttrResponse large;  // one fills a message
+    pb::AttrResponse large;  // so large that each replayed MKDIR needs its own message
     large.set_recipe(std::string(1 << 20, 'r'));
     request.Answer(large, {}, TxnId(++txn));
     return true;
@@ -231,7 +235,8 @@ TEST(ClientSession, AHandInThatWasCutOffIsDoneAgain) {
   });
 }
 
-// They may wait for a lease that is given up only when this client has written out what it has.
+// Ordinary requests must not use up all of the session's request slots. They may be waiting for a lease that is
+// released only after this client has flushed its writes, and the flush needs a slot too.
 TEST(ClientSession, RequestsThatWaitLeaveSlotsForWritingOut) {
   FakeCluster c;
   c.Start();
@@ -251,7 +256,8 @@ TEST(ClientSession, RequestsThatWaitLeaveSlotsForWritingOut) {
   EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
 }
 
-// Somebody else may have written to the file since.
+// If a truncation's outcome is unknown when the session ends, the client must not repeat it, because another client may
+// have written to the file since.
 TEST(ClientSession, ATruncationThatMayHaveBeenDoneIsNotRepeatedInAnotherSession) {
   for (bool unsure : {true, false}) {
     FakeCluster c;

@@ -1,4 +1,5 @@
-// Small files that are fetched before a program opens them: which are, and that what it reads is true all the same.
+// Tests the prefetching of small files: which files the client fetches before a program opens them, and that the
+// program never reads outdated data.
 #include <leveldb/db.h>
 
 #include "client/state/leases.h"
@@ -15,7 +16,7 @@ using test::Eventually;
 
 constexpr size_t kFiles = 200;
 
-// A kernel that has the pages of all files, or of none.
+// Stands in for a kernel that has cached pages of all files if `has` is set, and otherwise of none.
 class Pages : public Caches {
  public:
   Task<void> Drop(InodeId, bool) override { co_return; }
@@ -53,7 +54,7 @@ class SmallFilesTest : public testing::Test {
   uint64_t Calls(const std::string& method) {
     return cluster.meta().metrics().counter("shoal_metaserver_calls_total", "", "method=\"" + method + "\"").value();
   }
-  // Files 100 and 101 are read, and their neighbours have arrived.
+  // Reads files 100 and 101, and waits until the client has prefetched the neighbouring files.
   void FetchNeighbours() {
     List();
     ASSERT_EQ(Read(100) + Read(101), BytesOf(100) + BytesOf(101));
@@ -181,7 +182,9 @@ TEST_F(SmallFilesTest, ALookUpDoesNotDependOnWhereTheFileIs) {
   ASSERT_TRUE(leveldb::DB::Open({}, cluster.MetaDir() + "/db", &opened).ok());
   ASSERT_TRUE(std::unique_ptr<leveldb::DB>(opened)->Put({}, meta::SliceOf(meta::ExtentKey(files[1], 0)), "\xff").ok());
   cluster.StartMeta();
-  for (size_t i : {50u, 100u}) {  // the first may wait for the chunkservers
+  // Read two files, so that the client's lookups ask for chunk locations too. The first read may be slow, since it
+  // waits for the chunkservers to register again.
+  for (size_t i : {50u, 100u}) {
     ASSERT_TRUE(reader.Run(reader.engine().Lookup(reader.cred(), kRootInode, std::to_string(i))));
     ASSERT_EQ(Read(i), BytesOf(i));
   }

@@ -7,7 +7,8 @@
 namespace shoal::client {
 namespace {
 
-// So many that some hashes collide.
+// Assigns inode numbers in so many snapshot views that some of their hashes collide. Each number must still map back to
+// its own view and inode.
 TEST(SnapshotNumbers, EachNumberHasOneMeaning) {
   SnapshotNumbers numbers;
   for (uint64_t i = 1; i <= 200'000; ++i) {
@@ -21,7 +22,9 @@ TEST(SnapshotNumbers, EachNumberHasOneMeaning) {
 
 TEST(SnapshotNumbers, TheyFitADoubleWhileSuchNumbersLast) {
   SnapshotNumbers numbers;
-  numbers.UseIncarnation(30);  // which leaves 65,536 small prefixes
+  // This leaves 65,536 values of the upper 32 bits that keep an inode number below 2^53. Three quarters of them are
+  // used.
+  numbers.UseIncarnation(30);
   std::vector<InodeId> given;
   for (uint64_t i = 1; i <= 70'000; ++i) given.push_back(numbers.NumberOf({i, {}}, kRootInode));
   const auto is_small = [](InodeId number) { return number.value < uint64_t{1} << 53; };

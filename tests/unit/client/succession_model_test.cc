@@ -1,4 +1,5 @@
-// Random operations with crashes between them and during the replay, against a model. $SHOAL_STEPS makes it longer.
+// Runs random file operations on a client, and compares the results with a model. The client crashes between
+// operations, and also while it recovers from its journal. $SHOAL_STEPS sets the number of steps (default 800).
 #include "tests/support/seed.h"
 #include "tests/unit/client/successors.h"
 
@@ -9,7 +10,7 @@ class CrashingEngines : public testing::Test {
  protected:
   struct File {
     uint64_t handle = 0;
-    uint64_t base = 0;  // where `bytes` begin
+    uint64_t base = 0;  // the file offset at which `bytes` begin
     std::string bytes;
     bool locked = false;
 

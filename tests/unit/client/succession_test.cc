@@ -1,4 +1,5 @@
-// An engine goes on where its predecessor has stopped or died.
+// Tests that a new client engine continues, from the shared journal, the session and the unfinished work of one that
+// was stopped or has crashed.
 #include <future>
 
 #include "common/proto/keys.pb.h"
@@ -49,7 +50,8 @@ class NextEngine : public testing::Test {
     engine->Abandon();
     co_return;
   }
-  // One in which operations are answered early.
+  // Creates a directory, and works in it until the client completes operations there without waiting for the
+  // metaserver. Returns its inode.
   InodeId OwnDirectory() {
     const InodeId directory = mount.Run(mount->Mkdir(root, kRootInode, "own", 0755)).value().inode;
     int count = 0;
@@ -57,7 +59,9 @@ class NextEngine : public testing::Test {
       return mount.Run(mount->Mkdir(root, directory, std::to_string(++count), 0755)) && mount.EarlyCalls() > 0;
     }));
     EXPECT_TRUE(mount.Run(mount->FsyncDir(root, directory)));
-    EXPECT_TRUE(mount.Run(mount->StatFs(root)));  // after a slow sync it would make no early calls
+    // The client skips waiting for the metaserver only if it has heard from it very recently. The sync may have been
+    // slow, so make a quick request.
+    EXPECT_TRUE(mount.Run(mount->StatFs(root)));
     return directory;
   }
   void RepeatsEarlyCalls(void (test::Relay::*lose)()) {
@@ -199,7 +203,8 @@ TEST_F(NextEngine, DoesNotTrustASizeThatAPowerCutHasTaken) {
   EXPECT_FALSE(Sync(file));
 }
 
-// It waits at the metaserver for a slow client's lease.
+// A client crashes while its truncation waits at the metaserver for another client's lease. The truncation must not be
+// executed later, when it would destroy what the crashed client's successor has written.
 TEST_F(NextEngine, IsNotOvertakenByATruncationOfTheDead) {
   test::Relay slow_link(cluster.meta_address().port);
   test::Client slow(slow_link.address());
@@ -219,7 +224,7 @@ TEST_F(NextEngine, NoticesUnsyncedBytesThatTheServersHaveLost) {
   for (size_t i = 0; i < cluster.chunkservers(); ++i) {
     const std::string copy = cluster.ChunkDir(i) + ".synced";
     std::error_code error;
-    do {  // it may delete a file meanwhile
+    do {  // retry if the running chunkserver deletes a file during the copy
       std::filesystem::remove_all(copy);
       std::filesystem::copy(cluster.ChunkDir(i), copy, std::filesystem::copy_options::recursive, error);
     } while (error == std::errc::no_such_file_or_directory);
@@ -245,7 +250,7 @@ TEST_F(NextEngine, CastsNoDoubtOnOtherFilesByFencingAnEmptyChunk) {
   ASSERT_TRUE(mount.Write(file, 0, "unsynced"));
   RivalWrites(inode, "rival");
   const uint64_t made = mount.Create("made");
-  ASSERT_TRUE(Sync(made));  // it has its grant
+  ASSERT_TRUE(Sync(made));  // ensures that the client has the metaserver's permission to write the chunk
   ASSERT_TRUE(mount.Write(made, 0, "first"));
   mount.Run(SendAndDie(&mount.engine(), &mount[made]));
   Restart();

@@ -1,4 +1,4 @@
-// Successors: engines that follow each other on one journal.
+// Successors: runs a series of client engines, each of which takes over from the previous one through a shared journal.
 #pragma once
 
 #include <sys/mman.h>
@@ -11,7 +11,8 @@
 
 namespace shoal::test {
 
-// Stands for a mount and its keeper. Open files are named by Handle::id. Owner: a test; on its thread.
+// Simulates a mount whose worker process crashes or is upgraded, and is then replaced. Open files are identified by
+// Handle::id, which stays valid across replacements. Use it on the test's thread.
 class Successors : private client::Caches {
  public:
   explicit Successors(const Address& meta, client::ClientOptions options = Gathering())
@@ -53,7 +54,8 @@ class Successors : private client::Caches {
     loop_.Sync([&] { engine_->Proceed(); });
     return {};
   }
-  // A successor that dies so long after its start, or else before Proceed.
+  // Starts a new engine that crashes while it takes over: `after` its start, or, if Engine::Succeed returns sooner,
+  // before Engine::Proceed is called.
   void SucceedAndCrash(Duration after) {
     MakeEngine();
     std::unique_ptr<EventLoop::Timer> death;
@@ -78,13 +80,14 @@ class Successors : private client::Caches {
   Status Close(uint64_t file, bool heard = true) {
     return Run(engine_->Release(std::move(handles_.extract(file).mapped()), heard));
   }
-  // Out of a buffer of the journal, as a mount does.
+  // Writes `bytes` to the file. Puts them in a buffer of the journal's shared memory first, where a mount receives the
+  // kernel's write requests.
   Result<uint64_t> Write(uint64_t file, uint64_t offset, std::string_view bytes, client::WriteHow how = {}) {
     Buffer request = journal_->NewBuffer().Slice(80, bytes.size());
     std::ranges::copy(bytes, request.mutable_data());
     return Run(engine_->Write((*this)[file], offset, std::move(request), how));
   }
-  // An error gives its name.
+  // Returns up to 16 MiB of the file from `offset`, or the name of the error code if the read fails.
   std::string Read(uint64_t file, uint64_t offset = 0) {
     const Result<Payload> read = Run(engine_->Read((*this)[file], offset, 16 << 20));
     return read ? std::string(Flatten(*read).view()) : std::string(ErrorName(read.error().code));

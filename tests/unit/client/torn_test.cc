@@ -1,4 +1,5 @@
-// A client appends and dies before the metaserver knows the new size: whoever makes the file longer finds zeros there.
+// Tests a client that writes beyond the end of a file and dies before it commits the new size. When another client
+// later extends the file, it must not see those bytes.
 #include <fcntl.h>
 
 #include "tests/support/client.h"
@@ -13,7 +14,7 @@ using test::InProcessCluster;
 constexpr uint64_t kMiB = 1 << 20;
 constexpr uint64_t kCommitted = 1000;
 
-// Makes the file longer; gives its size.
+// A function that extends the file, and returns its new size.
 using Lengthen = uint64_t (*)(Client& client, Handle& file);
 
 uint64_t Truncate(Client& client, Handle& file) {

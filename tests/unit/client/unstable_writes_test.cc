@@ -65,7 +65,8 @@ TEST(UnstableWritesTest, ForgetsWhatIsCutOff) {
   EXPECT_EQ(total, 0u);
 }
 
-// Against a model that knows which write each byte is of.
+// Adds random overlapping writes. Each range that UnstableWrites reports as current must match a model that records the
+// last write to every byte.
 TEST(UnstableWritesTest, AnyWritesLeaveWhatIsThere) {
   for (uint64_t seed = 1; seed <= 30; ++seed) {
     std::mt19937_64 random(seed);

@@ -1,4 +1,5 @@
-// ACLs and extended attributes under leases: the client answers as the metaserver would, and without waiting for it.
+// Tests ACLs and extended attributes that a client caches under a lease. The client must give the same answers as the
+// metaserver, without waiting for it.
 #include "client/base/xattrs.h"
 
 #include <sys/stat.h>
@@ -27,7 +28,8 @@ constexpr uint32_t kAnn = 1001, kBob = 1002, kStaff = 2000;
 
 Cred CredOfUser(uint32_t uid) { return uid == kBob ? Cred{uid, uid} : Cred{uid, uid, {kStaff}}; }
 
-// `mode`: of the owner, the mask and others.
+// Returns an encoded ACL with entries for `user` and the group kStaff. `mode` gives the permissions of the owner, the
+// mask and others, as in chmod.
 std::string AclFor(uint32_t mode, uint32_t user, uint32_t user_bits, uint32_t staff_bits) {
   const auto bits = [](uint32_t number) { return static_cast<uint16_t>(number & 7); };
   return AclValue({{AclEntry::kOwner, bits(mode >> 6)},
@@ -74,10 +76,12 @@ class ClientXattrs : public ::testing::Test {
   }
   uint64_t Metric(const std::string& name) { return one->metrics().counter("shoal_client_" + name, "").value(); }
   Engine& e() { return one->engine(); }
-  // Until then the metaserver may not know the numbers of new inodes.
+  // Waits until the metaserver has executed the asynchronous operations of the client `one`. Until then it may not know
+  // the inodes that they create.
   void AwaitEarlyCalls() { EXPECT_TRUE(one->Run(e().StatFs(one->cred()))); }
 
-  // A new directory, in which `one` has begun to answer by itself.
+  // Creates a directory, and makes subdirectories in it until the client `one` stops waiting for the metaserver's
+  // replies. Returns its inode.
   InodeId OwnDirectory(const Cred& cred, InodeId parent) {
     const InodeId made = one->Run(e().Mkdir(cred, parent, "own", 0777)).value().inode;
     const uint64_t before = Metric("early_calls_total");
@@ -98,7 +102,7 @@ class ClientXattrs : public ::testing::Test {
     return InText(one->Run(e().GetXattr(cred, inode, name)));
   }
 
-  // What the metaserver itself says.
+  // Sends `request` for `inode` straight to the metaserver as user `cred`, bypassing the clients' caches.
   template <typename Response, typename Request>
   Result<Response> Ask(pb::Method method, const Cred& cred, InodeId inode, Request request) {
     request.set_inode(inode.value);
@@ -114,7 +118,8 @@ class ClientXattrs : public ::testing::Test {
     const auto told = Ask<pb::GetXattrResponse>(pb::GET_XATTR, cred, inode, request);
     return told ? told->value() : InText(Fail(told.error()));
   }
-  // Returns when anybody would get shared ones: for a moment after a recall, only who has waited for it does.
+  // Makes the metaserver recall the exclusive leases on `files`, and waits until any client can get shared leases on
+  // them. For a moment after a recall, only the client that waited for it gets one.
   void EndExclusiveLeases(const std::vector<InodeId>& files) {
     for (const InodeId file : files) (void)Told(two.cred(), file, "user.a");
     test::Client other(cluster);
@@ -133,7 +138,7 @@ class ClientXattrs : public ::testing::Test {
     }
   }
 
-  // `raw` sends no keep-alives.
+  // The session timeout is long because the client `raw` sends no keep-alives.
   test::InProcessCluster cluster{{.chunkservers = 1, .replicas = 1, .min_copies = 1, .session_timeout = 10min}};
   test::Relay relay{cluster.meta_address().port};
   test::Raw raw{cluster.meta_address(), ClusterKey::ForTest()};
@@ -142,12 +147,14 @@ class ClientXattrs : public ::testing::Test {
   InodeId top;
 };
 
-// Who unpacks, and where: as root, as a user, with a tenant's key, in a set-group-ID directory, under a quota.
+// The parameter says who unpacks an archive, or where: root, an ordinary user, a client whose key restricts it to one
+// user ("tenant"), in a set-group-ID directory, or under a quota.
 class ClientUnpacks : public ClientXattrs, public ::testing::WithParamInterface<std::string> {};
 INSTANTIATE_TEST_SUITE_P(, ClientUnpacks, testing::Values("root", "user", "tenant", "setgid", "quota"),
                          [](const auto& info) { return info.param; });
 
-// What tar, cp -a and rsync -a do.
+// Makes the calls that tar, cp -a and rsync -a make, in a directory with a default ACL. None of them may wait for the
+// metaserver.
 TEST_P(ClientUnpacks, BelowADefaultAclWithoutWaiting) {
   const Cred cred = CredOfUser(GetParam() == "root" ? 0 : kAnn);
   const std::string inherited = AclFor(0770, kAnn, 7, 5);
@@ -236,7 +243,7 @@ TEST_F(ClientXattrs, RandomChangesBySeveralUsersArePredicted) {
 
 TEST_F(ClientXattrs, AListingBringsThemAndAChangeRecallsThem) {
   std::vector<InodeId> files;
-  for (int i = 0; i < 70; ++i) {  // more than the metaserver reads in one step
+  for (int i = 0; i < 70; ++i) {  // the metaserver reads the attributes of only 32 files in one step
     files.push_back(MakeFile(two, top, std::to_string(i)));
     Set(two, files.back(), "user.a", std::string(1000, 'a'));
   }

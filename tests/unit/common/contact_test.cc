@@ -7,7 +7,8 @@
 namespace shoal {
 namespace {
 
-// By the reason, whatever the message says.
+// After a failed connection, the advice for the user must depend on the error's code and reason, and not on its
+// message, which is misleading here on purpose.
 TEST(Contact, SaysWhatToTypeWhere) {
   using enum ErrorReason;
   const std::string moved = "; if it has a new address, put that into the 'meta' lines of the key file";
@@ -39,7 +40,8 @@ TEST(Contact, SaysWhatToTypeWhere) {
               "start the metaserver (systemctl start shoal-metaserver), or give its address: --meta HOST:PORT");
   }
   EXPECT_EQ(next(ErrorCode::kTimeout, kNotPrimary, far), "shoal meta standby status");
-  EXPECT_EQ(next(ErrorCode::kNotReady, kNone, far), "shoal meta standby status");  // as release 0.1 answers
+  // An old metaserver that is not the primary sends this code without a reason.
+  EXPECT_EQ(next(ErrorCode::kNotReady, kNone, far), "shoal meta standby status");
 }
 
 TEST(Contact, TheMetaserverIsToldTheReason) {

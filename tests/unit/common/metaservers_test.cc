@@ -11,7 +11,7 @@
 namespace shoal {
 namespace {
 
-// A metaserver that only says who leads.
+// A fake metaserver that answers only WHO_LEADS, the request that asks whether it is the primary.
 struct FakeMember {
   FakeMember(EventLoop& loop, const std::vector<std::string>& all) : server({&loop}, context, dispatcher) {
     context.key = ClusterKey::ForTest();
@@ -33,7 +33,7 @@ struct FakeMember {
 
   RpcContext context;
   Dispatcher dispatcher;
-  std::atomic<uint64_t> term{0};  // in which it serves
+  std::atomic<uint64_t> term{0};  // the election term in which it is the primary; 0: it is a standby
   std::atomic<bool> silent{false};
   std::atomic<int> asked{0}, connections{0};
   std::list<Request> held;
@@ -59,7 +59,8 @@ class MetaserversTest : public testing::Test {
       for (auto& member : members_) member->held.clear();
     });
   }
-  // The index of the one that it is connected to after a try; -1: none.
+  // Makes one attempt to connect to the primary. Returns the index in members_ of the server reached, or -1 if the
+  // attempt failed.
   int Connected() {
     const auto connection = RunOn(loop_, metaservers_->Get(30s));
     for (int i = 0; connection && i < 3; ++i) {
@@ -146,7 +147,8 @@ TEST_F(MetaserversTest, OneOfACrowdKeepsItsPlaceInTheQueue) {
   members_[0]->silent = true;
   loop_.Sync([&] {
     metaservers_->SetJitter(10s);
-    for (size_t i = 0; i < members_.size(); ++i) metaservers_->Next();  // as after it has lost the primary
+    // Cycle through all addresses and back to the first, as a client does after it has lost the primary.
+    for (size_t i = 0; i < members_.size(); ++i) metaservers_->Next();
   });
   const int connections = members_[0]->connections;
   for (int i = 0; i < 4; ++i) {

@@ -1,5 +1,5 @@
-// The table of methods. Each trait is spelt out once more: what a method lost by mistake would show in a power cut, or
-// in a client of another version.
+// Tests the table of RPC methods and their traits, by listing the expected methods for each trait. A trait removed by
+// mistake might otherwise show only after a power cut, or with a client of another version.
 #include "common/rpc/methods.h"
 
 #include <google/protobuf/descriptor.h>
@@ -43,7 +43,8 @@ TEST(Methods, HaveTheirTraits) {
   EXPECT_EQ(Those(kOrder),
             " COMPARE_REPLICAS FREEZE_REPLICA SET_VERSION DROP_REPLICA REPLICATE SYNC_REPLICAS BUILD ORDERS "
             "SCRUB_REPLICA OFFER_BACKUP WRITE_BACKUP DROP_BACKUP");
-  // What is in none of these lists takes the cluster's key.
+  // The next three lists say what client keys may call. Any other method needs the cluster key, or in some cases a
+  // monitoring key.
   EXPECT_EQ(Those(kForManagers),
             " SET_AREA CREATE_SNAPSHOT DELETE_SNAPSHOT RENAME_SNAPSHOT BLAME READ_FEED SET_OWNER_QUOTA");
   EXPECT_EQ(

@@ -1,4 +1,4 @@
-// Names are bytes: what a terminal, a log, JSON and /metrics get of them.
+// File names can hold any bytes. Tests how they are escaped for terminals, logs, shells, JSON and /metrics.
 #include "common/base/printable.h"
 
 #include <gtest/gtest.h>
@@ -12,7 +12,8 @@ TEST(PrintableTest, OnlyWholeCharactersAreUtf8) {
   for (const char* good : {"", "a", "\xc3\xa9", "\xe2\x82\xac", "\xf0\x9f\x90\x9f", "caf\xc3\xa9"}) {
     EXPECT_TRUE(IsUtf8(good)) << good;
   }
-  // Latin-1, cut off, overlong, a surrogate, above U+10FFFF, a continuation alone.
+  // Invalid UTF-8, in order: Latin-1, a truncated sequence, two overlong ones, a surrogate, a code point above
+  // U+10FFFF, and a lone continuation byte.
   for (const char* bad :
        {"caf\xe9", "\xe2\x82", "\xc0\xaf", "\xe0\x80\xaf", "\xed\xa0\x80", "\xf4\x90\x80\x80", "\xbf"}) {
     EXPECT_FALSE(IsUtf8(bad)) << AsUtf8(bad);
@@ -41,6 +42,7 @@ TEST(PrintableTest, AWordIsTakenByAShellAsItIs) {
   EXPECT_EQ(Quoted("a\\\n'"), "$'a\\\\\\x0a\\''");
 }
 
+// Label values must be escaped as the Prometheus text format requires:
 // https://prometheus.io/docs/instrumenting/exposition_formats/#comments-help-text-and-type-information
 TEST(PrintableTest, ALabelHoldsAnything) {
   EXPECT_EQ(Label("directory", "/data"), "directory=\"/data\"");

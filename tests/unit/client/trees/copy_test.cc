@@ -1,4 +1,4 @@
-// The public API: CopyTree, and the rules for the attributes of copies.
+// Tests the library's CopyTree, and the rules by which a copy gets the original's attributes.
 #include "client/trees/copied.h"
 #include "tests/unit/client/trees/tree_fixture.h"
 
@@ -9,7 +9,7 @@ class ApiCopy : public TreeTest {};
 
 TEST_F(ApiCopy, ResumesWhereItHasStopped) {
   Grow("/t/from");
-  ASSERT_TRUE(Ok(fs_->Mkdirs("/t/from/e/e/e/e/e")));  // the random part alone may fit in the quota
+  ASSERT_TRUE(Ok(fs_->Mkdirs("/t/from/e/e/e/e/e")));  // ensures that the random tree exceeds the quota of 5 files
   ASSERT_TRUE(fs_->Mkdir("/t/limited") && fs_->SetQuota("/t/limited", std::nullopt, 5));
   ASSERT_EQ(Errno(fs_->CopyTree("/t/from", "/t/limited/copy")), EDQUOT);
   ASSERT_TRUE(Ok(fs_->RemoveQuota("/t/limited")));

@@ -1,4 +1,4 @@
-// The public API: change feeds.
+// Tests the library's change feeds, which report the changes below a directory as a stream of events.
 #include "tests/unit/client/trees/tree_fixture.h"
 
 namespace shoal {
@@ -40,7 +40,8 @@ TEST_F(ApiFollow, GivesEveryChangeOrTheGap) {
   ASSERT_TRUE(fs_->SetChangeFeed("/t", false) && fs_->SetChangeFeed("/t", true));
   EXPECT_EQ(Errno(feed.Next()), ESTALE);
   EXPECT_EQ(Errno(fs_->FollowChanges("/t", {.cursor = cursor})), ESTALE);
-  feed = user->Share({.uid = 0}).value()->FollowChanges("/t").value();  // it outlives its FileSystem
+  // The feed must keep working after its FileSystem, a temporary here, is destroyed.
+  feed = user->Share({.uid = 0}).value()->FollowChanges("/t").value();
   EXPECT_FALSE(feed.Next().value());
 }
 

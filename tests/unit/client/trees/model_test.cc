@@ -1,4 +1,4 @@
-// The rules of snapshots, shared chunks, trash and quotas, compared with full copies.
+// Tests snapshots, clones, trash and quotas, mostly by comparing the results with full copies of the expected content.
 #include <linux/falloc.h>
 
 #include "common/proto/admin.pb.h"
@@ -9,7 +9,8 @@ namespace {
 
 class AreaModel : public TreeTest {
  protected:
-  // References, usage and past records agree. Gives the number of chunks.
+  // Runs the metaserver's consistency check, which covers reference counts, quota usage and the records kept for
+  // snapshots, and expects no problems. Returns the number of chunks.
   static uint64_t CheckMetadata() {
     MetaServer& meta = cluster_->meta();
     pb::MetaCheckPollRequest poll;
@@ -29,7 +30,8 @@ class AreaModel : public TreeTest {
     }
     return paths.empty() ? "/t" : paths[random_() % paths.size()];
   }
-  // Directories move.
+  // Returns the current path of the inode below /t. The random changes rename directories, so tests remember them by
+  // inode.
   std::string PathOf(uint64_t inode) {
     for (const auto& [path, info] : Walk("/t")) {
       if (info.inode == inode) return "/t" + path;
@@ -48,7 +50,8 @@ TEST_F(AreaModel, SnapshotsAndClonesEqualFullCopiesWhateverFollows) {
   std::vector<Taken> snapshots;
   std::map<std::string, Tree> clones;
   const auto other = As(0);
-  std::array<File, 3> open;  // with buffered writes and grants; they get moved, linked and removed
+  // These files stay open with buffered writes, while the random changes move, link and remove them.
+  std::array<File, 3> open;
   Grow("/t");
   for (int step = 0; step < 120; ++step) {
     Scramble("/t", 4);
@@ -75,7 +78,8 @@ TEST_F(AreaModel, SnapshotsAndClonesEqualFullCopiesWhateverFollows) {
       (void)fs_->Undelete(directory);
       ASSERT_TRUE(Ok(fs_->EmptyTrash(directory)));
     }
-    // Each is first read just before it is deleted, so no cache answers.
+    // Check and delete random snapshots until at most six remain, or none after the last step. Checking a snapshot only
+    // now, just before its deletion, makes it unlikely that the client answers from its cache.
     while (snapshots.size() > (step < 119 ? 6 : 0)) {
       const auto taken = snapshots.begin() + static_cast<ptrdiff_t>(random_() % snapshots.size());
       ASSERT_TRUE(Is(PathOf(taken->directory) + "/.snapshots/" + taken->name, taken->tree));
@@ -103,7 +107,8 @@ TEST_F(AreaModel, EachWayToChangeAChunkLeavesItsOtherUsersIntact) {
       [](File& f) { return f.Fallocate(kPunch, 0, kChunkSize).has_value(); },
   };
   int round = 0;
-  for (const size_t size : {20, 200'000}) {  // packed, and not
+  // A chunkserver stores the small chunk in a file shared with others (a pack), and the large one in its own file.
+  for (const size_t size : {20, 200'000}) {
     for (const auto& change : changes) {
       for (const bool snapshot : {false, true}) {
         const std::string name = std::to_string(++round), old(size, 'o');
@@ -139,7 +144,8 @@ TEST_F(AreaModel, EmptyingOneTrashLeavesTheWayToAnother) {
   EXPECT_TRUE(Ok(fs_->Undelete("/t/d")));
   EXPECT_EQ(Get("/t/d/own/f"), "mine");
 
-  // The directories are the owner's, but one of them is closed.
+  // Now user 7 owns both directories, but has no permissions on the inner one. Emptying the trash must still be
+  // refused.
   ASSERT_TRUE(fs_->Chown("/t/d/own", 7, 7) && fs_->Chmod("/t/d/own", 0) && fs_->RemoveTree("/t/d"));
   EXPECT_EQ(Errno(owner->EmptyTrash("/t")), EACCES);
   EXPECT_TRUE(Ok(fs_->Undelete("/t/d")));
@@ -161,7 +167,9 @@ TEST_F(AreaModel, ADiffFindsWhatSnapshotsOfOtherDirectoriesHold) {
   for (int i = 0; i < 2500; ++i) ASSERT_TRUE(fs_->Mkdir("/t/a/" + std::to_string(i)));
   ASSERT_TRUE(Ok(fs_->CreateSnapshot("/t/a", "s")));
   int next = 0;
-  for (const int count : {1, 0, 0, 2200, 0, 5, 0, 0, 0, 200, 1}) {  // more than a page, between smaller ones
+  // Change this many directories after each pair of snapshots. 2200 exceeds one page of the metaserver's list of
+  // changes.
+  for (const int count : {1, 0, 0, 2200, 0, 5, 0, 0, 0, 200, 1}) {
     ASSERT_TRUE(fs_->CreateSnapshot("/t/other") && fs_->CreateSnapshot("/t"));
     for (const int end = next + count; next < end; ++next) {
       ASSERT_TRUE(fs_->Chmod("/t/a/" + std::to_string(next), 0700));

@@ -1,4 +1,4 @@
-// The public API: Move, between quotas.
+// Tests the library's Move of a tree into a directory with another quota, where it must copy instead of renaming.
 #include "tests/unit/client/late_writer.h"
 #include "tests/unit/client/trees/tree_fixture.h"
 
@@ -70,7 +70,7 @@ TEST_F(ApiMove, KeepsWhatIsAddedDuringTheCopy) {
   ASSERT_TRUE(test::Eventually([&] { return !fs_->List("/q")->empty(); }));
   const bool added = Put("/t/d/late", "late");
   moving.join();
-  if (!added) return;  // the move was faster
+  if (!added) return;  // the move finished before the file could be added, so there is nothing to check
   EXPECT_FALSE(moved);
   EXPECT_EQ(Get("/t/d/late"), "late");
   EXPECT_EQ(Names("/q"), Errno(moved) == EBUSY ? Lines{} : (Lines{"d", "d/f"}));

@@ -1,4 +1,4 @@
-// The public API: Restore.
+// Tests the library's Restore, which returns a file or tree to its state in a snapshot.
 #include "client/changes/replace.h"
 #include "common/cluster/file_flags.h"
 #include "tests/unit/client/late_writer.h"
@@ -57,7 +57,7 @@ TEST_F(ApiRestore, DirectoriesAreMovedBack) {
   ASSERT_TRUE(fs_->Rename("/t/b", "/t/new/a/c") && Put("/t/a", "in the way"));
   ASSERT_TRUE(Ok(fs_->Restore("/t", "s")));
   EXPECT_TRUE(Is("/t", then));
-  ASSERT_TRUE(fs_->Rename("/t/a/b", "/t/b") && fs_->Rename("/t/b", "/t/a"));  // in place of its parent
+  ASSERT_TRUE(fs_->Rename("/t/a/b", "/t/b") && fs_->Rename("/t/b", "/t/a"));  // b replaces its former parent
   ASSERT_TRUE(Ok(fs_->Restore("/t", "s")));
   EXPECT_TRUE(Is("/t", then));
   ASSERT_TRUE(fs_->CreateSnapshot("/t", "r") && fs_->Rename("/t/a/b", "/t/b") && fs_->Rename("/t/a", "/t/b/a"));
@@ -188,7 +188,7 @@ TEST_F(ApiRestore, AWriteBetweenCheckAndRenameBringsAnotherCheck) {
   const std::string live = "live", next = "next";
   const client::Attr checked = shared->Run(shared->Walk(live, false)).value();
   auto file = fs_->Open("/t/live", {.write = true});
-  ASSERT_TRUE(file && file->Pwrite("3", 0));  // perhaps only into its buffer
+  ASSERT_TRUE(file && file->Pwrite("3", 0));  // the write may still be in the client's buffer
   api_internal::CheckedRemovals removals(link->loop);
   int attempts = 0;
   const client::Attr nothing;

@@ -1,4 +1,4 @@
-// The public API: clones, and what differs between snapshots.
+// Tests the library's calls that clone trees, manage snapshots, and list the differences between snapshots.
 #include "tests/support/eventually.h"
 #include "tests/unit/client/trees/tree_fixture.h"
 
@@ -58,7 +58,8 @@ TEST_F(ApiSnapshots, ARefusedCloneLeavesNothing) {
   EXPECT_EQ(Errno(fs_->Clone("/t/d/small", "/t/d/e/big")), EEXIST);
   EXPECT_EQ(Errno(fs_->Clone("/t/none", "/t/new")), ENOENT);
   EXPECT_EQ(Names("/"), before);
-  // A removed file counts until the metaserver hears that it is closed.
+  // A removed file counts against the quota until the client has reported its close to the metaserver, so wait for
+  // that.
   EXPECT_TRUE(test::Eventually([&] { return fs_->GetQuota("/q").value().files == 0; }));
   EXPECT_EQ(Errno(fs_->GetQuota("/t")), ENODATA);
 }
@@ -69,7 +70,8 @@ TEST_F(ApiSnapshots, DiffEqualsAFullComparison) {
   for (const std::string name : {"1", "2", "3", "4"}) {
     ASSERT_TRUE(Ok(fs_->CreateSnapshot("/t", name)));
     states[name] = Look("/t");
-    ASSERT_TRUE(name != "3" || fs_->Restore("/t", "1"));  // equal files with other inodes
+    // Restore once, so that some files have the same content as in snapshot 1, but different inodes.
+    ASSERT_TRUE(name != "3" || fs_->Restore("/t", "1"));
     Scramble("/t", 25);
   }
   states[""] = Look("/t");

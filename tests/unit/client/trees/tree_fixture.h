@@ -1,4 +1,5 @@
-// Random trees, and all that can be seen of them, for the tests of clones, undelete, diff, restore and undo.
+// TreeTest: a fixture that builds random directory trees and compares them, for the tests of clones, undelete, diff,
+// restore and undo.
 #pragma once
 
 #include <map>
@@ -12,19 +13,19 @@
 
 namespace shoal {
 
-// Each test has a root of its own, with the directory /t that everybody may write.
+// Gives each test its own root directory in the shared cluster, with a subdirectory /t that everybody may write.
 class TreeTest : public ApiTest {
  protected:
   struct Seen {
     FileType type;
-    std::string state;  // what counts as a modification
-    std::string rest;   // a directory's mtime; a file's first name
+    std::string state;  // the attributes and content whose change a diff reports as a modification
+    std::string rest;   // the inode's first path, which shows hard links; for a directory also its mtime
     bool operator==(const Seen&) const = default;
     friend void PrintTo(const Seen& seen, std::ostream* out) {
       *out << testing::PrintToString(seen.state) << seen.rest;
     }
   };
-  using Tree = std::map<std::string, Seen>;  // by "" for the top, "/a", "/a/b"
+  using Tree = std::map<std::string, Seen>;  // keyed by path below the top: "" for the top itself, "/a", "/a/b"
   using Lines = std::multiset<std::string>;
 
   void SetUp() override {
@@ -34,7 +35,8 @@ class TreeTest : public ApiTest {
     fs_ = std::move(*all->Share({.root = root_}));
   }
   std::unique_ptr<FileSystem> As(uint32_t user) { return Connect({.root = root_, .uid = user, .gid = user}); }
-  // Others can act between its requests to the metaserver. One for each test.
+  // Returns a client whose messages to and from the metaserver are delayed by 5 ms, so that other clients can act
+  // between its requests. Call it at most once per test.
   std::unique_ptr<FileSystem> Distant() {
     relay_.emplace(cluster_->meta_address().port).Delay(5ms);
     return Connect({.meta = {relay_->address().ToString()}, .root = root_, .uid = 0, .gid = 0});
@@ -76,7 +78,7 @@ class TreeTest : public ApiTest {
 
   std::map<std::string, FileInfo> Walk(const std::string& top) {
     std::map<std::string, FileInfo> all{{"", fs_->Lstat(top).value()}};
-    for (const auto& [path, info] : all) {  // it grows ahead of the loop
+    for (const auto& [path, info] : all) {  // the loop adds each directory's entries to `all`, and visits them later
       if (info.type != FileType::kDirectory) continue;
       const auto entries = fs_->List(top + path);
       for (const ListEntry& entry : entries.value()) all[path + "/" + entry.name] = entry.info;
@@ -117,7 +119,8 @@ class TreeTest : public ApiTest {
     return testing::AssertionFailure() << top << found.begin()->first << " should not exist";
   }
 
-  // Random changes, of which many fail. Few names are used, so that they change their inodes and types.
+  // Attempts `changes` random changes below `top`, and ignores the many that fail. Uses only four names per directory,
+  // so that a name is often reused for another inode or file type.
   void Scramble(const std::string& top, int changes) {
     for (int i = 0; i < changes; ++i) {
       const std::string path = Pick(top), other = Pick(top), text = std::to_string(random_());

@@ -1,4 +1,4 @@
-// The public API: the trash.
+// Tests the library's calls for the trash: undeleting files and trees, and listing and emptying it.
 #include "client/restore/undelete_plan.h"
 #include "tests/unit/client/trees/tree_fixture.h"
 

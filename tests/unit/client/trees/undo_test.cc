@@ -1,4 +1,4 @@
-// The public API: Undo. Ann's changes are undone, and Bob's stay.
+// Tests the library's Undo, which reverts one user's changes. Here Ann's changes must be reverted, and Bob's must stay.
 #include "tests/unit/client/trees/tree_fixture.h"
 
 namespace shoal {
@@ -8,7 +8,8 @@ class ApiUndo : public TreeTest {
  protected:
   static constexpr uint32_t kAnn = 1000, kBob = 1001;
 
-  // Each file holds its own name.
+  // Creates the directory /t/d and the given files below /t, each with its own name as content. Then takes a snapshot,
+  // and sets since_ to the current time.
   void Begin(const Lines& files) {
     ann_ = As(kAnn);
     bob_ = As(kBob);

@@ -1,4 +1,4 @@
-// MemoryParts: a coded chunk in memory, whose parts can be spoiled.
+// MemoryParts: an erasure-coded chunk in memory, whose parts a test can corrupt or make fail.
 #pragma once
 
 #include <map>
@@ -11,17 +11,18 @@
 
 namespace shoal {
 
-// Answers on `loop`, in random order. Tests change its members between reads.
+// A PartSource that serves a random chunk's parts from memory. Concurrent reads complete on `loop` in random order.
+// Tests inject faults by changing the fields between reads.
 struct MemoryParts : PartSource {
   struct Part {
     std::string bytes;
     std::vector<uint64_t> sums;
     Standing standing = Standing::kGood;
     ErrorCode error = ErrorCode::kOk;
-    bool silent = false;  // until `released` is woken
+    bool silent = false;  // if set, reads of this part block until `released` is woken
     bool cuts_answers = false;
 
-    // Makes the checksums fit the bytes.
+    // Recomputes the part's checksums from its bytes, so that they no longer reveal any corruption.
     void Bless() {
       static const std::string kHole(kBlockSize, '\0');
       sums.clear();
@@ -79,12 +80,14 @@ struct MemoryParts : PartSource {
   EventLoop& loop;
   WaitList released;
   std::mt19937_64 random;
-  Part chunk;  // as it was written, with holes behind
+  Part chunk;  // the original content before coding, padded with zeros
   Stripe stripe;
   std::map<uint32_t, Part> parts;
-  bool verifies = false;  // as a chunkserver does for another one
+  // If set, Read fails with kCorrupt on a checksum mismatch, as a chunkserver does when another chunkserver reads from
+  // it.
+  bool verifies = false;
   std::set<uint32_t> blamed;
-  size_t requests = 0, first_round = 0;  // all, and those before the first answer
+  size_t requests = 0, first_round = 0;  // the number of all requests, and of those made before the first reply
   const uint8_t* last_sent = nullptr;
 
  private:

@@ -20,7 +20,8 @@ class StripeReading : public testing::Test {
   MemoryParts::Part& part(uint32_t number) { return source_->parts.at(number); }
   uint32_t Below(size_t limit) { return static_cast<uint32_t>(random_() % limit); }
 
-  // Late requests outlive the reader.
+  // Reads blocks with a new StripeReader. Destroys the reader before it lets the blocked requests finish, to check that
+  // requests may outlive their reader.
   Task<Result<StripeBlocks>> ReadOnLoop(uint32_t first, uint32_t count) {
     TaskGroup tasks(loop_);
     auto reader = std::make_unique<StripeReader>(loop_, tasks, source_->stripe, source_, options_);
@@ -31,7 +32,8 @@ class StripeReading : public testing::Test {
     co_return read;
   }
 
-  // Whatever comes must be what was written.
+  // Reads `count` blocks from `first`, and returns the error code. If the read succeeds, checks that it returned the
+  // original bytes and checksums, with zeros for blocks reported as lost.
   ErrorCode Read(uint32_t first, uint32_t count) {
     Result<StripeBlocks> read = RunOn(loop_, ReadOnLoop(first, count));
     if (!read) return read.error().code;
@@ -109,7 +111,7 @@ TEST_F(StripeReading, TakesOneRoundTripAndNoSpareRequest) {
   options_.slot = std::make_shared<StripeTableSlot>(loop_);
   part(1).standing = Standing::kLastResort;
   ASSERT_EQ(Read(0, 10), ErrorCode::kOk);
-  EXPECT_EQ(source_->first_round, 5u);  // with the table
+  EXPECT_EQ(source_->first_round, 5u);  // four parts to decode from, and the table of checksums
   EXPECT_EQ(std::exchange(source_->requests, 0), 5u);
   ASSERT_EQ(Read(0, 10), ErrorCode::kOk);
   EXPECT_EQ(std::exchange(source_->requests, 0), 4u);
@@ -144,7 +146,9 @@ TEST_F(StripeReading, DamageInEveryPartIsNarrowedToBlocks) {
     source_->verifies = verifies;
     part(1).error = ErrorCode::kNoReplica;
     for (uint32_t number = 2; number <= 6; ++number) part(number).Flip(30 * number);
-    part(5).Flip(250);  // each has half of the table
+    // Both parity parts end with the two blocks of the checksum table. Damage a different one in each, so that the
+    // reader must combine them.
+    part(5).Flip(250);
     part(6).Flip(251);
     EXPECT_EQ(Read(0, 250), ErrorCode::kOk);
     EXPECT_LT(source_->requests, 100u);

@@ -1,4 +1,5 @@
-// The stored format of coded chunks: layout, table and parity.
+// Tests the on-disk format of erasure-coded chunks, which must never change: the layout of parts, the checksum table
+// and the parity.
 #include "common/erasure/stripe.h"
 
 #include <gtest/gtest.h>
@@ -59,7 +60,8 @@ TEST(Stripe, TableIsPinned) {
   }
 }
 
-// Computed without ISA-L: part p is the sum of data part d times 1 / ((p-1) xor (d-1)) in GF(256) modulo 0x11d.
+// The expected values were computed independently of the ISA-L library: parity part p is the sum, over the data parts
+// d, of part d times 1 / ((p-1) xor (d-1)) in GF(256) modulo 0x11d.
 TEST(Codec, ParityIsPinned) {
   const std::map<uint32_t, std::array<uint64_t, kMaxParityParts>> pinned{
       {2, {0x5b44e3fc10a29d69, 0x9fd12ba5a187a3ed, 0xa58b9d7342e17e19}},

@@ -1,4 +1,4 @@
-// Answers stay sensible when a server's numbers are not.
+// Tests that status reports stay sensible when a server sends extreme numbers: huge, negative or NaN.
 #include "common/report/numbers.h"
 
 #include <gtest/gtest.h>
@@ -68,7 +68,7 @@ TEST(WildNumbers, InTheBalance) {
   pb::RebalanceResponse status;
   status.set_state("moving");
   status.set_moved_bytes(UINT64_MAX);
-  status.set_left_bytes(2);  // their sum is 1
+  status.set_left_bytes(2);  // moved_bytes + left_bytes overflows to 1
   status.set_has_eta(true);
   status.set_eta_seconds(UINT64_MAX);
   EXPECT_TRUE(Says(BalanceLine(status), "[====================] 100 %"));
@@ -94,7 +94,7 @@ TEST(WildNumbers, InPoliciesAndAreas) {
   EXPECT_TRUE(Says(PoliciesText(policies), "8.0 EiB more than copies take"));
 
   pb::AreasOverview areas;
-  areas.add_listed();  // more than it says there are
+  areas.add_listed();  // one entry is listed, although the reported total is 0
   EXPECT_EQ(AreasJson(areas)["directories_left_out"], 0);
 }
 

@@ -1,4 +1,4 @@
-// What people and their scripts are answered.
+// Tests the formatting of reports for users and their scripts: JSON, tables and the status text.
 #include <gtest/gtest.h>
 
 #include <nlohmann/json.hpp>
@@ -16,7 +16,7 @@ namespace {
 using Json = nlohmann::ordered_json;
 
 TEST(JsonTextTest, IdsAreThereAsText) {
-  const uint64_t inode = (uint64_t{33} << 48) + 1;  // of incarnation 33: a double has no such number
+  const uint64_t inode = (uint64_t{33} << 48) + 1;  // above 2^53, so a JSON parser that uses doubles would round it
   const Json answer =
       Json::parse(JsonText({{"inode", inode}, {"id", 3}, {"files", Json::array({{{"chunk", inode}}})}}));
   EXPECT_EQ(answer["inode"], inode) << "as it always was";

@@ -1,4 +1,4 @@
-// Client keys, and cluster keys that are replaced, between two ends of the RPC layer.
+// Tests client keys, and the rotation of the cluster key, between an RPC client and an RPC server.
 #include "common/rpc/client_key.h"
 
 #include <gtest/gtest.h>
@@ -21,7 +21,8 @@ pb::ClientRights Reader() {
   return rights;
 }
 
-// A server that answers LOOKUP, MKDIR and FSCK, to whom it may. The parameter: encrypted.
+// Runs a server that answers LOOKUP, MKDIR and FSCK if the caller's key allows the method. The parameter says whether
+// connections are encrypted.
 class ClientKeyTest : public test::RpcFixture, public testing::WithParamInterface<bool> {
  protected:
   ClientKeyTest() {
@@ -48,7 +49,7 @@ class ClientKeyTest : public test::RpcFixture, public testing::WithParamInterfac
     auto answer = RunOn(client_loop_, CallTyped<pb::AttrResponse>(*connection, method, request, Payload(), 5s));
     return answer ? ErrorCode::kOk : answer.error().code;
   }
-  // Another client, with a connection that stays as it is.
+  // An additional client. Tests use its first connection directly, so it never reconnects.
   struct Other {
     RpcContext context;
     std::unique_ptr<Channel> channel;
@@ -103,7 +104,7 @@ TEST_P(ClientKeyTest, CantBeChanged) {
   pb::ClientRights more = Reader();
   more.set_read_only(false);
   ClusterKey mixed = reader, stranger = MakeClientKey(ClusterKey::Random(), Reader()), damaged = reader;
-  mixed.identity = MakeClientKey(server_context_.key, more).identity;  // another's rights with one's own secret
+  mixed.identity = MakeClientKey(server_context_.key, more).identity;  // claims more rights, but keeps the old secret
   damaged.identity[30] ^= 1;
   for (const ClusterKey& bad : {mixed, stranger, damaged}) {
     Use(bad);
@@ -111,7 +112,7 @@ TEST_P(ClientKeyTest, CantBeChanged) {
     EXPECT_EQ(Ask(pb::LOOKUP), ErrorCode::kAuthFailed);
     EXPECT_NE(why_.find("client key"), std::string::npos) << why_;
   }
-  // Its secret alone is no cluster's key.
+  // A client key's secret, without its identity, must not be accepted as the cluster key.
   ClusterKey bare = reader;
   bare.identity.clear();
   Use(bare);
@@ -119,7 +120,7 @@ TEST_P(ClientKeyTest, CantBeChanged) {
   EXPECT_EQ(Ask(pb::LOOKUP), ErrorCode::kAuthFailed);
 }
 
-// All steps of a change, with a server and a client that read their files again.
+// Goes through all steps of rotating the cluster key, while a server and a client keep running and reread the key file.
 TEST_P(ClientKeyTest, OfTheClusterIsReplacedUnderWay) {
   test::TempDir dir;
   const std::string path = dir.path() + "/cluster.key";
@@ -134,23 +135,25 @@ TEST_P(ClientKeyTest, OfTheClusterIsReplacedUnderWay) {
     key.next = next;
     key.last = last;
     ASSERT_TRUE(key.Save(path, true));
-    server_context_.RefreshKey(true);  // or a connection has seen it before
+    server_context_.RefreshKey(true);  // rereads the file, unless a connection has already caused that
     EXPECT_EQ(server_context_.current_key()->next, next);
     EXPECT_EQ(server_context_.current_key()->last, last);
   };
   change(ClusterKey::Random().bytes, std::nullopt);
-  client_context_.RefreshKey(true);  // as with a sign of life; the cluster goes on when all have seen this
+  // A real client rereads the key file when it sends a keep-alive. A rotation continues only when all clients have the
+  // next key.
+  client_context_.RefreshKey(true);
   EXPECT_EQ(Ask(pb::FSCK), ErrorCode::kOk);
   key.bytes = *key.next;
   change(std::nullopt, old.bytes);
-  MakeChannel();  // with the old key, or the new one
+  MakeChannel();  // the server now accepts both the old and the new key
   EXPECT_EQ(Ask(pb::FSCK), ErrorCode::kOk);
   change(std::nullopt, std::nullopt);
   client_loop_.Sync([&] { channel_->Close(); });
-  MakeChannel();  // and finds the new file when it is refused
+  MakeChannel();  // if the server refuses the old key, the client rereads the key file
   EXPECT_EQ(Ask(pb::FSCK), ErrorCode::kOk);
   EXPECT_EQ(client_context_.current_key()->bytes, key.bytes);
-  // Another cluster's key in that place is not used.
+  // If the key file is overwritten with another cluster's key, the server must keep its current key.
   ASSERT_TRUE(ClusterKey::Random().Save(path, true));
   server_context_.RefreshKey(true);
   EXPECT_EQ(server_context_.current_key()->bytes, key.bytes);
@@ -178,7 +181,8 @@ TEST_P(ClientKeyTest, EndsConnectionsWithTheKeyThatWasDropped) {
   EXPECT_EQ(Ask(pb::FSCK), ErrorCode::kAuthFailed);
 }
 
-// Nobody connects again: whoever knows the new key proves it on the connection that there is.
+// A key rotation must not force clients to reconnect: a client with the new key proves that on its existing connection.
+// The server must close the connections of a client that lacks the new key, and of one whose rights have changed.
 TEST_P(ClientKeyTest, ConnectionsGoOnWithTheNewKey) {
   test::TempDir dir;
   const std::string path = dir.path() + "/key", laptop = dir.path() + "/laptop.key", other = dir.path() + "/other.key";
@@ -193,7 +197,7 @@ TEST_P(ClientKeyTest, ConnectionsGoOnWithTheNewKey) {
   Other& cluster = Connect(*ClusterKey::Load(path));
   Other& client = Connect(*ClusterKey::Load(laptop));
   Other& changed = Connect(*ClusterKey::Load(other));
-  Other& stale = Connect(old);  // does not look into a file
+  Other& stale = Connect(old);  // has no key file, so it never learns the new key
   ASSERT_TRUE(cluster.connection && client.connection && changed.connection && stale.connection);
   key.last = key.bytes;
   key.bytes = ClusterKey::Random().bytes;
@@ -216,12 +220,13 @@ TEST_P(ClientKeyTest, IsMadeAnewUnderWay) {
   test::TempDir dir;
   const std::string path = dir.path() + "/client.key";
   ClusterKey cluster = server_context_.key;
-  cluster.bytes = ClusterKey::Random().bytes;  // of which the server knows nothing
+  cluster.bytes = ClusterKey::Random().bytes;  // a cluster key that the server does not know
   ASSERT_TRUE(MakeClientKey(cluster, Reader()).Save(path));
   Use(*ClusterKey::Load(path));
   Serve();
   EXPECT_EQ(Ask(pb::LOOKUP), ErrorCode::kAuthFailed);
-  // It is there before it can be read.
+  // The renewed key file first appears with a mode that the client refuses. The client must load it once the mode is
+  // corrected.
   ASSERT_TRUE(MakeClientKey(server_context_.key, Reader()).Save(path, true));
   ASSERT_EQ(chmod(path.c_str(), 0644), 0);
   client_context_.RefreshKey(true);
@@ -281,7 +286,9 @@ TEST(PassTest, IsForOneKeyChunkAndChain) {
   other.set_lease(10);
   EXPECT_FALSE(OpenWritePass(secrets, subject, other, &terms));
   other = write;
-  other.mutable_chain(1)->set_address("127.0.0.1:666");  // where a chunkserver would go with the cluster's key
+  // A write's access token must be invalid if a replica's address is altered. Otherwise a client could make a
+  // chunkserver connect to any address with the cluster key.
+  other.mutable_chain(1)->set_address("127.0.0.1:666");
   EXPECT_FALSE(OpenWritePass(secrets, subject, other, &terms));
   other = write;
   other.set_pass(pass);

@@ -1,4 +1,5 @@
-// Encrypted connections: what OpenSSL makes of them, what others can see and do, and who is refused with which words.
+// Tests encrypted connections: that they work with a plain OpenSSL client, what an attacker on the network can see and
+// do, and which peers are refused with which messages.
 #include <gtest/gtest.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -35,7 +36,8 @@ Task<Result<Typed<pb::GetXattrResponse>>> Echo(std::shared_ptr<Connection> c, st
   co_return co_await CallTyped<pb::GetXattrResponse>(c, pb::GET_XATTR, request, std::move(parts), timeout);
 }
 
-// A server that answers GET_XATTR with what it was sent. Nothing is plain, not even on loopback.
+// Runs a server that answers GET_XATTR by echoing the request's name and payload. Encryption is required even on
+// loopback.
 class Encrypted : public test::RpcFixture {
  protected:
   Encrypted() {
@@ -63,7 +65,7 @@ class Encrypted : public test::RpcFixture {
     std::lock_guard lock(mutex_);
     return seen_;
   }
-  // By a relay, so that its tap sees all of it.
+  // Connects to the server through `relay`, so that the test can inspect or change all traffic.
   Result<std::shared_ptr<Connection>> ConnectBy(const Relay& relay, RpcContext& context) {
     client_loop_.Sync([&] { channel_ = std::make_unique<Channel>(client_loop_, context, relay.address()); });
     return RunOn(client_loop_, test::Connect(channel_.get()));
@@ -80,7 +82,7 @@ class Encrypted : public test::RpcFixture {
   std::string seen_;
 };
 
-// What a relay has passed on. The tap runs on the relay's thread.
+// Records the bytes that a Relay forwards in each direction. The callback from Tap runs on the relay's thread.
 struct Recording {
   std::mutex mutex;
   std::string from_client, from_server;
@@ -101,17 +103,20 @@ struct Recording {
   }
 };
 
-// Where encrypting is slower than the link, the socket never fills, and the loop would not get to read.
+// A connection must encrypt a long send queue in portions, and return to the event loop in between. If encryption is
+// slower than the network, the socket never fills up, and the loop would otherwise not get to read.
 TEST_F(Encrypted, ALongQueueIsEncryptedInTurns) {
   MakeChannel();
   const auto c = RunOn(client_loop_, test::Connect(channel_.get()));
   ASSERT_TRUE(c) << ToString(c.error());
-  const Buffer bytes = Buffer::CopyOf(std::string(730'000, 'x'));  // three fit a socket on loopback
+  // Three of these exceed what is encrypted in one go, but fit in a loopback socket's buffer.
+  const Buffer bytes = Buffer::CopyOf(std::string(730'000, 'x'));
   client_loop_.Sync([&] {
     std::vector<PendingReply> calls;
     for (int i = 0; i < 3; ++i) calls.push_back((*c)->Call(pb::GET_XATTR, pb::GetXattrRequest(), {bytes}, 60s));
     (*c)->Flush();
-    EXPECT_TRUE(wires_ > 0 || (*c)->queued_bytes() > 0);  // another thread may have had its turns by now
+    // Some bytes must still be queued, unless a separate I/O thread (wires_ > 0) has sent them meanwhile.
+    EXPECT_TRUE(wires_ > 0 || (*c)->queued_bytes() > 0);
   });
 }
 
@@ -127,9 +132,9 @@ TEST_F(Encrypted, AServerThatRefusesTls13IsNotSaidToHaveAnotherKey) {
   EXPECT_TRUE(refused.error().message.contains("crypto policy")) << refused.error().message;
 }
 
-// ---- another implementation ----
+// ---- interoperability with OpenSSL ----
 
-// A client made of OpenSSL alone.
+// A client that uses OpenSSL's own TLS implementation instead of Shoal's connection code.
 class OpenSslClient {
  public:
   OpenSslClient(int fd, const ClusterKey& key, const std::string& identity)
@@ -162,7 +167,8 @@ class OpenSslClient {
   bool Connect() { return SSL_connect(ssl_) == 1; }
   SSL* ssl() { return ssl_; }
   bool Send(std::string_view bytes) { return SSL_write(ssl_, bytes.data(), static_cast<int>(bytes.size())) > 0; }
-  // The next frame: its status, and what it carries.
+  // Reads the next frame. Returns its status, and its message followed by its payload, or nothing if no valid header
+  // arrives.
   std::optional<std::pair<uint32_t, std::string>> Receive() {
     std::string head = Read(kHeaderSize);
     if (head.size() < kHeaderSize) return std::nullopt;
@@ -216,7 +222,7 @@ TEST_F(Encrypted, IsTls13ToOpenSsl) {
   request.set_name("name");
   const std::string payload(1'000'000, 'p');
   for (uint64_t i = 0; i < 20; ++i) {
-    // With new keys now and then, for which it asks the server, too.
+    // Every fourth request, update the TLS keys, and ask the server to update its keys too.
     if (i % 4 == 1) {
       ASSERT_EQ(SSL_key_update(client.ssl(), SSL_KEY_UPDATE_REQUESTED), 1);
     }
@@ -228,13 +234,14 @@ TEST_F(Encrypted, IsTls13ToOpenSsl) {
     EXPECT_EQ(answer->first, 0u);
     EXPECT_TRUE(answer->second.ends_with(payload));
   }
-  EXPECT_EQ(SSL_shutdown(client.ssl()), 0);  // ours is sent
-  EXPECT_EQ(SSL_shutdown(client.ssl()), 1);  // and the server's has come
+  EXPECT_EQ(SSL_shutdown(client.ssl()), 0);  // 0: the client has sent close_notify
+  EXPECT_EQ(SSL_shutdown(client.ssl()), 1);  // 1: the server's close_notify has arrived
   EXPECT_TRUE(test::Eventually([&] { return clean_ends_ == 1; }));
 }
 
 TEST_F(Encrypted, AClientMayHaveOnlyTheGroupsOfFipsMode) {
-  for (const char* groups : {"P-256", "P-384:P-256"}) {  // the second is asked for another hello
+  // With the second list, the server must ask the client for a new hello that uses P-256.
+  for (const char* groups : {"P-256", "P-384:P-256"}) {
     OpenSslClient client(RawSocket(), server_context_.key, IdentityOf(pb::ROLE_CLIENT, "fips"));
     ASSERT_EQ(SSL_set1_groups_list(client.ssl(), groups), 1);
     ASSERT_TRUE(client.Connect()) << groups;
@@ -265,7 +272,8 @@ TEST_F(Encrypted, NobodyIsMoreThanHisKeySays) {
   ASSERT_TRUE(greeted);
   EXPECT_EQ(greeted->first, static_cast<uint32_t>(ErrorCode::kAuthFailed));
   EXPECT_FALSE(client.Receive());
-  // A limit that this version doesn't know is not passed over.
+  // An identity with an unknown field must be refused, because the field may be a restriction that this version can't
+  // enforce.
   OpenSslClient limited(RawSocket(), server_context_.key, IdentityOf(pb::ROLE_CLIENT, "laptop") + "\x38\x01");
   EXPECT_FALSE(limited.Connect());
   ClusterKey other = ClusterKey::Random();
@@ -282,7 +290,7 @@ TEST_F(Encrypted, WhoeverAnswersMustHaveTheKey) {
   EXPECT_EQ(other_key.error().code, ErrorCode::kAuthFailed);
   EXPECT_EQ(other_key.error().message,
             "the server at " + at + " has a different cluster key, so it belongs to another cluster");
-  // Another service has the port.
+  // Simulate a web server that listens on the port instead of Shoal.
   Relay web(server_->port(), [](bool client, char* bytes, size_t size) {
     if (!client) memcpy(bytes, "HTTP/1.1 400 Bad Request\r\n\r\n", std::min<size_t>(size, 28));
     return size;
@@ -315,7 +323,8 @@ TEST_F(Encrypted, OldClientsHearWhatToDo) {
   EXPECT_FALSE(old.Receive());
 }
 
-// As behind a forwarded port: the client takes the server for one on its own machine, and the server does not.
+// The client sees no need to encrypt, but the server requires it, as when a forwarded port makes a remote server look
+// local. The client must switch to encryption.
 TEST_F(Encrypted, ClientsEncryptWhereTheServerWantsIt) {
   client_context_.key.plain.nowhere = false;
   auto c = RunOn(client_loop_, test::Connect(channel_.get()));
@@ -333,7 +342,7 @@ TEST_F(Encrypted, AServerKnowsItsOwnConnections) {
   EXPECT_EQ(itself.error().message, "somebody has sent this server its own connection back");
 }
 
-// ---- what others see ----
+// ---- eavesdropping ----
 
 std::set<std::string> Windows(const std::string& bytes) {
   std::set<std::string> windows;
@@ -357,7 +366,7 @@ TEST_F(Encrypted, NothingReadableIsOnTheWire) {
     EXPECT_GT(wire.size(), 200'000u);
     size_t found = 0;
     for (const std::string& secret : secrets) found += wire.find(secret) != wire.npos;
-    EXPECT_EQ(found, plain ? secrets.size() - 1 : 0);  // the key is on no wire
+    EXPECT_EQ(found, plain ? secrets.size() - 1 : 0);  // The key is never sent, even on an unencrypted connection.
   }
 }
 
@@ -373,11 +382,13 @@ TEST_F(Encrypted, ConnectionsOfOneClientLookLikeThoseOfTwo) {
     ASSERT_TRUE(ConnectBy(relay, *context));
     hellos.push_back(recording.FromClient());
     const size_t length = static_cast<uint8_t>(hellos.back()[3]) << 8 | static_cast<uint8_t>(hellos.back()[4]);
-    hellos.back().resize(5 + length);  // the first record
+    hellos.back().resize(5 + length);  // keep only the first TLS record, the client's hello
     client_loop_.Sync([&] { channel_.reset(); });
   }
   EXPECT_EQ(hellos.front().size(), hellos.back().size());
-  // What is in all four of the same client is no chance: where random bytes begin, two of them agree in one of 256.
+  // Find the 8-byte sequences that all four hellos of the same client share. Each must also be in the other client's
+  // hello, or it would identify the client. Two hellos would not do: a sequence that ends in one random byte matches by
+  // chance once in 256 times.
   std::set<std::string> common = Windows(hellos[0]);
   for (int i : {1, 2, 3}) {
     const std::set<std::string> also = Windows(hellos[i]);
@@ -388,7 +399,7 @@ TEST_F(Encrypted, ConnectionsOfOneClientLookLikeThoseOfTwo) {
   for (const std::string& window : common) EXPECT_TRUE(others.contains(window));
 }
 
-// ---- what others do ----
+// ---- replayed, truncated and altered traffic ----
 
 TEST_F(Encrypted, ARepeatedConnectionDoesNothing) {
   Recording recording;
@@ -408,7 +419,7 @@ TEST_F(Encrypted, ARepeatedConnectionDoesNothing) {
   }
   close(fd);
   ExpectService();
-  EXPECT_EQ(asked_, 2);  // the one of ExpectService
+  EXPECT_EQ(asked_, 2);  // only ExpectService added a request; the replays were not executed
 }
 
 TEST_F(Encrypted, SeveralConnectionsEncryptOnSeveralThreads) {
@@ -417,7 +428,7 @@ TEST_F(Encrypted, SeveralConnectionsEncryptOnSeveralThreads) {
   two.Start();
   RpcServer server(std::vector<EventLoop*>{&one, &two}, server_context_, dispatcher_);
   ASSERT_TRUE(server.Listen({"127.0.0.1", 0}));
-  auto worked = [](EventLoop& loop) {  // seconds of a processor
+  auto worked = [](EventLoop& loop) {  // returns the CPU time of the loop's thread, in seconds
     timespec time{};
     loop.Sync([&] { clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time); });
     return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_nsec) / 1e9;
@@ -449,13 +460,14 @@ TEST_F(Encrypted, EndsInEveryStateHarmNobody) {
     ASSERT_TRUE(RunOn(client_loop_, Echo(*c, "x", 100, 5s)));
   }
   const std::string sent = recording.FromClient();
-  for (size_t size = 1; size < sent.size(); size += 13) {  // of a client that goes away
+  for (size_t size = 1; size < sent.size(); size += 13) {  // Simulate clients that disconnect after `size` bytes.
     int fd = RawSocket();
     ASSERT_EQ(write(fd, sent.data(), size), static_cast<ssize_t>(size));
     close(fd);
   }
   const size_t answered = recording.All().size() - sent.size();
-  for (size_t limit = 0; limit < answered; limit += 29) {  // of a server
+  // Simulate servers whose replies break off after `limit` bytes.
+  for (size_t limit = 0; limit < answered; limit += 29) {
     auto passed = std::make_shared<size_t>(0);
     Relay relay(server_->port(), [passed, limit](bool client, char*, size_t size) {
       if (client) return size;
@@ -472,7 +484,8 @@ TEST_F(Encrypted, EndsInEveryStateHarmNobody) {
 }
 
 TEST_F(Encrypted, ChangedBytesNeverArrive) {
-  for (size_t at : {20u, 600u, 5'000u, 40'000u, 99'000u}) {  // in the hello, its end, a payload
+  // Flip a bit at each of these offsets of the stream, which lie in the handshake and in the payload.
+  for (size_t at : {20u, 600u, 5'000u, 40'000u, 99'000u}) {
     for (const bool of_client : {true, false}) {
       auto passed = std::make_shared<size_t>(0);
       Relay relay(server_->port(), [passed, at, of_client](bool client, char* bytes, size_t size) {
@@ -505,7 +518,7 @@ TEST_F(Encrypted, HalfOpenHandshakesAreBounded) {
   }
   ExpectService();
   char byte;
-  EXPECT_LE(recv(strangers.front(), &byte, 1, 0), 0);  // the oldest went first
+  EXPECT_LE(recv(strangers.front(), &byte, 1, 0), 0);  // the server has closed the oldest half-open connection
   for (int fd : strangers) close(fd);
 }
 
