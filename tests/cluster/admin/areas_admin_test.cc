@@ -1,4 +1,4 @@
-// Trash, quotas, clones and snapshots as an operator meets them: in backups, fsck, health and the metrics.
+// Tests how trash, quotas, clones and snapshots appear to an operator: in backups, fsck, health and the metrics.
 #include <gtest/gtest.h>
 
 #include "tests/cluster/support/cluster.h"
@@ -9,14 +9,15 @@ namespace {
 
 class AreasAdmin : public testing::Test {
  protected:
-  static constexpr size_t kBytes = 300'000;  // too many for a pack
+  // Over 64 KiB, so that each replica has a file of its own on the chunkserver.
+  static constexpr size_t kBytes = 300'000;
 
   void SetUp() override {
     cluster_ = Cluster::Start({.chunkservers = 1, .replicas = 1});
     ASSERT_NE(cluster_, nullptr);
     Sh("mkdir -p home/sub home/other");
   }
-  // Runs in the mount.
+  // Runs a shell script in the mount, expects the status `exit`, and returns the script's output.
   std::string Sh(const std::string& script, int exit = 0) {
     const Outcome outcome =
         Shell("set -e; export PATH='" + Program("") + "':$PATH SHOAL_CONFIG='" + cluster_->config() + "'\n" + script,
@@ -30,7 +31,7 @@ class AreasAdmin : public testing::Test {
   }
   std::string Write(const std::string& path) { return WritePattern(cluster_->Path(path), kBytes, ++seed_); }
   std::string Sum(const std::string& path) { return Sha256OfFile(cluster_->Path(path)); }
-  // Makes a file, and gives its only replica.
+  // Writes a file, and returns the path of its only replica on the chunkserver's disk.
   std::string NewReplica(const std::string& path) {
     Write(path);
     return cluster_->ReplicaFiles(cluster_->Path(path)).at(0);

@@ -1,5 +1,5 @@
-// Client keys as people use them: an ordinary user works with one, it is taken back, and the cluster's key is changed
-// under way.
+// Tests client keys, which give a user limited access: working with one, revoking it, and rotating the cluster key that
+// they are derived from while mounts are running.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/stat.h>
@@ -18,7 +18,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr uid_t kLocal = 65534, kInCluster = 2001;  // one person's numbers, where this test is root
+// The test user's uid on this machine, and the uid that the client key maps it to. Used only if the test runs as root.
+constexpr uid_t kLocal = 65534, kInCluster = 2001;
 
 class ClientKeys : public testing::Test {
  protected:
@@ -28,16 +29,17 @@ class ClientKeys : public testing::Test {
     fs::create_directories(home_.path() + "/.config/shoal");
     fs::create_directories(home_.path() + "/bin");
     struct stat st {};
-    if (is_root_ && stat("/dev/fuse", &st) == 0) {  // as udev makes it; containers may have it otherwise
+    if (is_root_ && stat("/dev/fuse", &st) == 0) {  // open it to all users, as udev does; containers may not
       fuse_mode_ = st.st_mode & 07777;
       chmod("/dev/fuse", 0666);
     }
-    // The build's directory may be nobody else's to see.
+    // Copy the program, since the test user may have no access to the build directory.
     fs::copy_file(Program("shoal"), home_.path() + "/bin/shoal");
     Own();
   }
   void TearDown() override {
-    if (cluster_) (void)cluster_->Shoal({"umount", "--force", home_.path()});  // first: it covers the other
+    // Unmount the home directory first, since a mount there hides the mount at ~/m.
+    if (cluster_) (void)cluster_->Shoal({"umount", "--force", home_.path()});
     (void)AsUser("mountpoint -q m && shoal umount --force m");
     if (fuse_mode_) chmod("/dev/fuse", fuse_mode_);
   }
@@ -46,13 +48,13 @@ class ClientKeys : public testing::Test {
       ASSERT_EQ(Shell("chown -R " + std::to_string(kLocal) + " " + home_.path()).exit, 0);
     }
   }
-  // In his home, with nothing set.
+  // Runs a shell command as the test user, in that user's home, with only PATH and HOME in the environment.
   Outcome AsUser(const std::string& command) {
     return RunProgram(
         {"env", "-i", "PATH=" + home_.path() + "/bin:/usr/bin:/bin", "HOME=" + home_.path(), "sh", "-c", command},
         Milliseconds(60000), home_.path(), is_root_ ? kLocal : 0);
   }
-  // `shoal key client ...`, and its key where an ordinary user has his.
+  // Runs `shoal key client WORDS...`, and installs the new key as the test user's ~/.config/shoal/client.key.
   void GiveKey(std::vector<std::string> words) {
     words.insert(words.begin(), {"key", "client"});
     const Outcome made = cluster_->Shoal(words);
@@ -75,8 +77,8 @@ class ClientKeys : public testing::Test {
   const uid_t owner_ = is_root_ ? kInCluster : geteuid();
   std::unique_ptr<Cluster> cluster_;
   TempDir home_;
-  std::string said_;      // of the last key
-  mode_t fuse_mode_ = 0;  // as it was
+  std::string said_;      // what `shoal key client` wrote to stderr in the last GiveKey
+  mode_t fuse_mode_ = 0;  // the original mode of /dev/fuse, or 0 if it was not changed
 };
 
 TEST_F(ClientKeys, AnOrdinaryUserListsCopiesAndMounts) {
@@ -92,7 +94,7 @@ TEST_F(ClientKeys, AnOrdinaryUserListsCopiesAndMounts) {
   ExpectSays(AsUser("SHOAL_KEY=other.key shoal ls shoal:/"), 3, "other.key");
   ExpectSays(AsUser("echo hello > f && shoal cp f shoal:/home/f && shoal cat shoal:/home/f"), 0, "hello");
   ExpectSays(AsUser("mkdir m && shoal mount m && cat m/home/f"), 0, "hello");
-  // What he makes is his, here and there.
+  // A file that the user creates must belong to the local uid in the user's mount, and to the key's uid in the cluster.
   EXPECT_EQ(AsUser("cp f m/home/g && test -O m/home/g && chmod 600 m/home/g && cat m/home/g").out, "hello\n");
   struct stat st {};
   ASSERT_EQ(stat(cluster_->Path("home/g").c_str(), &st), 0);
@@ -115,7 +117,7 @@ TEST_F(ClientKeys, AnOrdinaryUserListsCopiesAndMounts) {
   const Outcome renewed = cluster_->Shoal({"key", "client", "alice", "--renew"});
   ExpectSays(renewed, 1, "the client key 'alice' was revoked at ");
   ExpectSays(renewed, 1, ": make a new one, without --renew");
-  // Another key of that name: the mount goes on with it.
+  // Install a new key with the same name. The running mount must pick it up, along with its read-only restriction.
   GiveKey({"alice", "--squash", std::to_string(owner_), "--read-only"});
   EXPECT_TRUE(Eventually([&] { return AsUser("cat m/home/f").out == "hello\n"; }));
   ExpectSays(AsUser("echo more >> m/home/f"), 2, "Read-only file system");
@@ -136,7 +138,8 @@ TEST_F(ClientKeys, AMountThatMayNotOpenTheDeviceSaysWhatHelps) {
   ExpectSays(refused, 1, "this user can't open /dev/fuse; its mode should be 0666\n  next: as root: chmod 666 /dev/");
 }
 
-// `shoal mount ~`: only the mount itself still sees its key and its log, and looks at them while it serves.
+// `shoal mount ~` hides the mount's own key file and log under the mount point. The mount must still be able to reread
+// the key and reopen the log while it serves.
 TEST_F(ClientKeys, AMountCoversItsOwnFiles) {
   ASSERT_EQ(mkdir(cluster_->Path("home").c_str(), 0755), 0);
   if (is_root_) {
@@ -147,7 +150,8 @@ TEST_F(ClientKeys, AMountCoversItsOwnFiles) {
   const std::string covered = "/proc/self/fd/" + std::to_string(home.get()) + "/";
   const Outcome mounted = AsUser("shoal mount . -o log=mount.log,pid_file=mount.pid");
   ASSERT_EQ(mounted.exit, 0) << mounted.Text();
-  const Outcome upgraded = cluster_->Shoal({"mount", "--upgrade", home_.path()});  // the new program sees them, too
+  // The upgraded mount process must also keep access to the hidden key file and log.
+  const Outcome upgraded = cluster_->Shoal({"mount", "--upgrade", home_.path()});
   ASSERT_EQ(upgraded.exit, 0) << upgraded.Text();
 
   std::ofstream(covered + ".config/shoal/client.key") << "no key";
@@ -174,7 +178,8 @@ TEST_F(ClientKeys, TheClustersKeyIsChangedInThreeSteps) {
   ExpectSays(cluster_->Shoal({"key", "use"}), 0, "All servers and mounts have it. Next: shoal key drop");
   ExpectSays(cluster_->Shoal({"key", "drop"}), 1,
              "these client keys were made from the old key, and end with it: laptop");
-  // Made anew, but its client does not have it yet; nor does one that has just come, and has not told its key.
+  // Renew the client key, but don't install it: `key drop` must refuse while the mount uses the old one. After a
+  // remount, the new session has not yet reported its key, so `key drop` must wait.
   ASSERT_EQ(cluster_->Shoal({"key", "client", "laptop", "--renew"}).exit, 0);
   ExpectSays(cluster_->Shoal({"key", "drop"}), 1,
              "these still use the old key: clients with the key 'laptop'\n"
@@ -182,7 +187,7 @@ TEST_F(ClientKeys, TheClustersKeyIsChangedInThreeSteps) {
   ASSERT_EQ(AsUser("shoal umount m && shoal mount m").exit, 0);
   auto drop = std::async(std::launch::async, [&] { return cluster_->Shoal({"key", "drop"}); });
   EXPECT_EQ(drop.wait_for(std::chrono::seconds(2)), std::future_status::timeout);
-  // Made from the old key meanwhile: it ends with that.
+  // While `key drop` waits, make a client key from the old cluster key. It must stop being valid with that key.
   const std::string old = home_.path() + "/old.key";
   std::ofstream(old) << before;
   ASSERT_EQ(chmod(old.c_str(), 0600), 0);
@@ -199,7 +204,7 @@ TEST_F(ClientKeys, TheClustersKeyIsChangedInThreeSteps) {
   EXPECT_EQ(ReadFile(cluster_->Path("f")), "hello");
   ASSERT_EQ(ReadFile(cluster_->dir() + "/cluster.key").size(), before.size());
 
-  // Whoever has the old one can do nothing.
+  // The old cluster key must now be refused.
   EXPECT_TRUE(Eventually([&] { return cluster_->Shoal({"status", "--key", old}).exit == 3; }));
   EXPECT_EQ(cluster_->Shoal({"status"}).exit, 0);
   EXPECT_EQ(AsUser("shoal umount m").exit, 0);

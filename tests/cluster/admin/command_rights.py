@@ -1,4 +1,4 @@
-"""Every command, with every kind of key, and as two users of root's mount."""
+"""Checks which commands are allowed with each kind of key, and for two users without a key who share root's mount."""
 
 import json
 import re
@@ -10,7 +10,8 @@ from users import SharedMachine
 
 from support.users import ANN, BOB
 
-KEYS = {  # Ann uses them, but for the last
+# The flags of `shoal key client` for each kind of key. The user Ann uses them, except that root uses "squashed-root".
+KEYS = {
     "client": [],
     "squash": ["--squash", str(ANN)],
     "read-only": ["--read-only"],
@@ -25,12 +26,15 @@ WATCHERS = ADMINS | {"monitor"}
 MANAGERS = ADMINS | {"manager"}
 WRITERS = MANAGERS | {"client", "squash", "tenant", "root-squash"}
 READERS = WRITERS | {"read-only"}
-OWNER = {"ann"}  # through the mount, as "bob" is
+OWNER = {"ann"}  # "ann" and "bob" have no key, and name paths in root's mount; Ann owns the directory
 ALL = {"cluster", "ann", "bob", *KEYS}
-OUTSIDERS = {"squashed-root", "bob"}  # they see Ann's directory, but nothing in it
+OUTSIDERS = {"squashed-root", "bob"}  # these can see Ann's private directory, but nothing in it
 
-# Who may run what, in this order. {D} is Ann's directory, and {S} the same as shoal:/..., also for a mount's users.
-# After the last word: "!" leaves an event with its author, "?" fails for another reason, "&" never ends.
+# Each row is (who is allowed, commands). The commands run in this order. {S} is Ann's directory as a shoal:/ path. {D}
+# is the same, except that users without a key get its path in the mount. A command may end with a marker:
+#   !  it must log an event that names its author
+#   ?  it may fail, but not for lack of rights
+#   &  it runs until it is killed
 ROWS = [
     (READERS, "ls {S}; cat {S}/f; du {S}; find {S}; tail {S}/f"),
     (WRITERS, "cp {S}/f {S}/g; mkdir {S}/d; mv {S}/f {S}/f2; mv {S}/f2 {S}/f; rm {S}/g"),
@@ -56,7 +60,8 @@ ROWS = [
     (ADMINS, "meta standby disable ?; key client one !; key list; key revoke one !; key add !; key use !; key drop ?"),
     (ADMINS, "evict mount:{MOUNT} !; meta standby enable ?"),
 ]
-# They work on this machine's files and mounts, whose permissions decide. Other tests run them.
+# These commands act on local files and mounts, so local permissions govern them. Only their --help is run here; other
+# tests run the commands.
 LOCAL = (
     "dev start; dev status; dev stop; dev add-chunkserver; dev wipe; mount; umount; cache warm; cache show; cache drop; "
     "bench; meta restore; meta repair; meta init; meta adopt; meta set-aside; setup; key create; key install; version"
@@ -104,7 +109,7 @@ def test_rights(machine: SharedMachine, who: str) -> None:
         refused = done.returncode != 0 and REFUSAL.search(done.stdout)
         if who in allowed:
             right = done.returncode == (124 if line.endswith("&") else 0) or (line.endswith("?") and "unknown flag" not in done.stdout and not refused)
-        else:  # what a refused command was to make is missing for the next
+        else:  # must be refused, or miss what an earlier refused command would have created
             right = bool(refused) or ("NOT_FOUND" in done.stdout and bool(re.search(r"own |mine|/g$|/f2 ", line)))
         if not right:
             wrong.append(f"{line}: {done.returncode} {' '.join(done.stdout.split())[:300]}")

@@ -1,4 +1,4 @@
-// shoal key create, install and client: what they write, what they read, and how they refuse. No cluster runs.
+// Tests the output, key files and error messages of `shoal key create`, `install` and `client`. No cluster runs.
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
@@ -10,11 +10,11 @@ namespace {
 class Key : public testing::Test {
  protected:
   std::string File(const std::string& name) { return own_.path() + "/" + name; }
-  // With `shoal key` in front; `input` is a file.
+  // Runs `shoal key WORDS`, with the file `input` as standard input.
   Outcome Run(const std::string& words, const std::string& input = "/dev/null") {
     return Shell(Program("shoal") + " key " + words + " < " + input);
   }
-  // Refused with exactly this.
+  // Expects `shoal key WORDS` to exit with `exit`, and to print exactly this error message and "next:" hint.
   void Refuses(const std::string& words, int exit, const std::string& message, const std::string& next,
                const std::string& input = "/dev/null") {
     Outcome outcome = Run(words, input);
@@ -35,7 +35,7 @@ TEST_F(Key, OneFileForAllMachines) {
                           first + " | shoal key install\n");
   const std::string text = ReadFile(first);
   EXPECT_EQ(text.substr(64), "\nmeta = 10.0.0.1:7600\nplain = 10.0.0.0/24\n");
-  // Also as Windows saves it.
+  // `key install` must accept a key with Windows line endings.
   ASSERT_EQ(Shell("sed 's/$/\\r/' " + first + " > " + File("dos")).exit, 0);
   Outcome installed = Run("install " + second, File("dos"));
   EXPECT_EQ(installed.exit, 0) << installed.Text();
@@ -44,7 +44,7 @@ TEST_F(Key, OneFileForAllMachines) {
   struct stat st {};
   ASSERT_EQ(stat(second.c_str(), &st), 0);
   EXPECT_EQ(st.st_mode & 0777, 0600u);
-  EXPECT_EQ(Run("install " + second, first).exit, 0);  // the same again
+  EXPECT_EQ(Run("install " + second, first).exit, 0);  // installing the same key again succeeds
 }
 
 TEST_F(Key, RefusalsSayWhatToType) {
@@ -83,7 +83,7 @@ TEST_F(Key, RightsThatAreNotClearAreRefused) {
   Refuses("client laptop --squash nobody-here", 2,
           "--squash 'nobody-here': this machine knows no user 'nobody-here': write the number", help);
   Refuses("client laptop --squash", 2, "--squash needs a value: USER[:GROUP]", help);
-  // As from a shell's variable that is not set: not the same as no limit.
+  // An empty value, as from an unset shell variable, must be refused rather than taken to mean "no restriction".
   Refuses("client laptop --squash ''", 2, "--squash '': the user is missing", help);
   Refuses("client laptop --until ''", 2, "--until '' is no date: write 2027-06-30, 30 June 2027 18:00, 90d or 2 weeks",
           help);

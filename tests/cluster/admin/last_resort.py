@@ -1,4 +1,4 @@
-"""When the metaserver is lost, a person is told, and the cluster's own backup brings the files back."""
+"""If all metaservers are lost, `shoal monitor` must report it, and the chunkservers' backup must restore the files."""
 
 import shutil
 import subprocess

@@ -1,4 +1,4 @@
-"""Disks that come late, and clocks that are ahead."""
+"""Tests disks that are mounted after their chunkserver has started, and a standby metaserver whose clock is ahead."""
 
 
 from support.cluster_site import MIB, Site, content
@@ -60,7 +60,9 @@ def test_a_standby_whose_clock_is_ahead_is_reported_and_expires_nothing() -> Non
         await_that("health warns", lambda: "the clock of metaserver-2 is 8d ahead" in site.shoal("health").stdout, 60)
         await_that("it is in sync", site.is_in_sync, 60)
         site.run("meta", "switch-to", "metaserver-2")
-        for _ in range(2):  # the second time, the jump is known from the metadata
+        # The clock is 8 days ahead, yet the 7-day trash must not expire. The second pass follows a restart, so the
+        # metaserver must have recorded the clock jump in the metadata.
+        for _ in range(2):
             remove_one("moment")
             await_that("the trash expires", lambda: not is_in_trash("moment"), 60)
             assert is_in_trash("week")

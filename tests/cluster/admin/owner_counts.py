@@ -1,4 +1,7 @@
-"""The first count by owner, cut short by a kill. SHOAL_LONG=1 counts a million files of 10,000 owners."""
+"""Setting the first per-user quota counts the existing files by owner. That count must survive a metaserver crash.
+
+SHOAL_LONG=1 uses a million files with 10,000 owners.
+"""
 
 import json
 import subprocess
@@ -11,7 +14,7 @@ from support.environment import LONG
 from support.wait import await_that
 
 FILES, OWNERS = (1_000_000, 10_000) if LONG else (5000, 500)
-FIRST_OWNER = 100_000  # of make_up_files
+FIRST_OWNER = 100_000  # the lowest uid that make_up_files gives to its files
 
 
 class FilledSite(Site):

@@ -1,4 +1,7 @@
-"""Usage and limits by owner, as ordinary users meet them on mounts that squash root; and the counts of a schedule."""
+"""Tests per-user and per-group quotas, as ordinary users meet them on mounts that squash root.
+
+The last tests cover how many daily, weekly and monthly snapshots a schedule keeps.
+"""
 
 import contextlib
 import datetime
@@ -39,17 +42,21 @@ for rows in range(100):
 
 
 class Lab(UserSite):
-    """The users have the mounts `one` and `two`. The mount `admin` has the cluster key."""
+    """A cluster with three mounts: `one` and `two` for ordinary users, and `admin`, which has the cluster key."""
 
     def __enter__(self) -> "Lab":
-        self.restart("metaserver", SHOAL_TEST_CAPS="2")  # so that each list of owners has several parts
+        # Lower the metaserver's page sizes to 2, so that lists of owners need several requests.
+        self.restart("metaserver", SHOAL_TEST_CAPS="2")
         self.await_well()
         self.one, self.two = self.new_mount(), self.new_mount()
         self.admin = self.new_mount("--key", self.key_file("cluster"))
         return self
 
     def make(self, name: str, *limits: str, group: int = 0) -> tuple[pathlib.Path, pathlib.Path]:
-        """A directory for everybody, as the users' mounts have it. Each of `limits` is the flags of a `quota set`."""
+        """Creates a world-writable directory, and returns its paths in the mounts `one` and `two`.
+
+        Each of `limits` is the flags of one `shoal quota set`. With `group`, the directory is set-gid for that group.
+        """
         (folder := self.admin / name).mkdir()
         os.chown(folder, 0, group)
         folder.chmod(0o2777 if group else 0o777)
@@ -71,7 +78,7 @@ class Lab(UserSite):
         assert done.returncode != 0 and EXCEEDED.search(done.stdout), (script, done.stdout)
 
     def usage(self, name: str, kind: str = "--users") -> dict[int, tuple[int, int]]:
-        """The bytes and files of each owner in the directory's own quota."""
+        """Returns (bytes, files) by uid or gid, as the directory's own quota counts them."""
         owners = json.loads(self.run("quota", "show", f"shoal:/{name}", kind, "--json"))["owners"]
         return {one["id"]: (one["used_bytes"], one["files"]) for one in owners if one["directory"] == f"/{name}"}
 
@@ -83,7 +90,8 @@ class Lab(UserSite):
                 for kind, field in (("--users", "st_uid"), ("--groups", "st_gid"))
             )
 
-        await_that(f"the owners of {name} are as found", is_exact, 10)  # a removed file counts until it is closed
+        # Retry, since a removed file counts until the metaserver learns that it is closed.
+        await_that(f"the owners of {name} are as found", is_exact, 10)
 
 
 @pytest.fixture(scope="module")  # type: ignore[untyped-decorator]
@@ -164,7 +172,8 @@ def test_an_open_file_is_limited_by_its_new_group(lab: Lab, opening: str, mount:
 
 def test_root_may_pass_a_limit_and_the_user_then_adds_nothing(lab: Lab) -> None:
     one, _ = lab.make("chown", "--each-user --size 1MiB")
-    lab.do(ANN, f"echo 1 > {one}/own")  # so that her mount has credit left
+    # Write first, so that Ann's mount holds quota credit: space that it may use without asking the metaserver.
+    lab.do(ANN, f"echo 1 > {one}/own")
     lab.do(ROOT, f"cd {lab.admin}/chown; {put('2M', 'gift')}; chown {ANN} gift; sync gift")
 
     def is_refused() -> bool:
@@ -172,7 +181,7 @@ def test_root_may_pass_a_limit_and_the_user_then_adds_nothing(lab: Lab) -> None:
 
     await_that("her credit is recalled", is_refused, 5)
     lab.do(ANN, f"rm {one}/gift; {put('512k', one / 'new')}")
-    lab.limit("chown", "--user root --size 1MiB")  # only the default spares root
+    lab.limit("chown", "--user root --size 1MiB")  # root is exempt from --each-user, but not from its own limit
     lab.refused(ROOT, put("2M", lab.admin / "chown/roots"))
     lab.assert_exact("chown")
 
@@ -180,7 +189,8 @@ def test_root_may_pass_a_limit_and_the_user_then_adds_nothing(lab: Lab) -> None:
 def test_a_gift_that_is_still_buffered_leaves_no_room_twice(lab: Lab) -> None:
     _, two = lab.make("gift", "--each-user --size 8MiB")
     at = lab.admin / "gift"
-    lab.do(ANN, f"echo > {at}/own")  # so that this mount has credit for her
+    # Write first, so that this mount holds quota credit for Ann: space that it may use without asking the metaserver.
+    lab.do(ANN, f"echo > {at}/own")
     with open(at / "gift", "wb", buffering=0) as gift:
         gift.write(bytes(MIB // 2))
         os.fchown(gift.fileno(), ANN, -1)
@@ -218,7 +228,7 @@ def test_restore_undo_and_mirror_may_pass_a_limit(lab: Lab) -> None:
 def test_exceptions_come_and_go(lab: Lab) -> None:
     one, two = lab.make("except", "--each-user --size 1MiB", f"--user {ANN} --size unlimited", f"--user {BOB} --files 1")
     lab.do(ANN, put("2M", one / "a"))
-    lab.refused(BOB, put("2M", one / "b"))  # the default size still applies
+    lab.refused(BOB, put("2M", one / "b"))  # Bob's own limit is only on files, so the --each-user size still applies
     lab.refused(BOB, f"touch {two}/c")
     remove = "quota", "remove", "shoal:/except"
     assert lab.ask(*remove, "--user", ANN)["removed"] and not lab.ask(*remove, "--user", ANN)["removed"]

@@ -1,4 +1,4 @@
-"""/livez and /readyz of servers that run, but cannot do their part."""
+"""A server that runs but cannot do its job must pass /livez, and fail /readyz with the reason."""
 
 import contextlib
 import http.client

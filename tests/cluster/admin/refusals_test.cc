@@ -1,4 +1,5 @@
-// Who is refused, or finds nobody, reads what is wrong and what to type. These are the whole texts.
+// When a command is refused or reaches no server, it must say what is wrong and what to do next. These tests compare
+// the complete messages.
 #include <arpa/inet.h>
 #include <gtest/gtest.h>
 #include <sys/socket.h>
@@ -34,7 +35,7 @@ class Refusals : public testing::Test {
     key_ = cluster_->dir() + "/cluster.key";
     std::filesystem::create_directory(own_.path() + "/dir");
   }
-  // With the name of the command in front.
+  // Expects the status `exit`, and exactly "shoal VERB: MESSAGE" and the "next:" hint on stderr.
   static void Says(const Outcome& outcome, const std::string& verb, int exit, const std::string& message,
                    const std::string& next) {
     EXPECT_EQ(outcome.exit, exit) << verb;
@@ -55,7 +56,7 @@ TEST_F(Refusals, TheKeyOfAnotherCluster) {
   const std::string other = own_.path() + "/other.key";
   ASSERT_EQ(Shoal({"key", "create", other}).exit, 0);
   const std::string wrong = "the server at " + meta_ + " has a different cluster key, so it belongs to another cluster";
-  // Plain, as on one machine, and encrypted, as between two.
+  // The message must be the same for unencrypted connections (as on one machine) and encrypted ones (as between two).
   for (const char* line : {"", "plain = none\n"}) {
     ASSERT_EQ(Shell("printf '" + std::string(line) + "' >> " + other).exit, 0);
     for (const char* verb : {"status", "df"}) {
@@ -138,7 +139,8 @@ TEST_F(Refusals, NobodyThere) {
   cluster_->StartMissing();
 }
 
-// As behind a firewall that drops what comes: a port whose queue is full does that, too (listen(2)).
+// Imitates a firewall that drops packets, using a listening socket whose backlog is full (see listen(2)). Commands must
+// then time out with a clear message.
 TEST_F(Refusals, ASilentPort) {
   sockaddr_in at{};
   at.sin_family = AF_INET;

@@ -1,4 +1,8 @@
-"""A restore of the metadata brings back the files that people were working on, and leaves only one file system."""
+"""Tests restoring the metadata from a backup.
+
+Files that were replaced or removed since the backup must come back with their data, and the metaserver from before the
+restore must not be able to serve again.
+"""
 
 import pathlib
 import re
@@ -22,7 +26,11 @@ def restore(site: Site, into: pathlib.Path) -> None:
 
 
 def await_drops(site: Site) -> None:
-    """Until the servers have deleted a chunk that no backup names, and so all older ones that are due."""
+    """Waits until the chunkservers have carried out the deletions that are due.
+
+    It creates and removes a file that no backup refers to. Once that file's replicas are gone, earlier deletions are
+    done too.
+    """
     before = site.files_on_disks()
     site.put("shoal:/marker", content(MIB))
     marker = site.files_on_disks() - before

@@ -1,4 +1,8 @@
-"""Keys that a mount lends, --root-squash, and what the operator learns of users and keys."""
+"""Tests a mount that several users share.
+
+Covers the keys that the mount lends to its users' `shoal` commands, --root-squash, and what the operator is shown about
+users and keys.
+"""
 
 import os
 import subprocess
@@ -63,7 +67,8 @@ def test_root_squash(machine: SharedMachine) -> None:
     assert made.split() == ["65534:65534"] * 2
     for number, script in enumerate(["echo 2 >> h/d/f", "echo 2 > h/d/new", "unlink h/d/f"]):
         machine.do(ANN, f"mkdir -m 755 {at}/{number}; cd {at}/{number}; mkdir -m 700 h; umask 0; mkdir h/d; echo 1 > h/d/f; ls -l h/d")
-        assert machine.shell(0, f"cd {at}/{number}; {script}").returncode != 0, script  # the kernel lets root through h
+        # The kernel lets root pass through Ann's private directory h, so Shoal itself must refuse the squashed root.
+        assert machine.shell(0, f"cd {at}/{number}; {script}").returncode != 0, script
     holding = f"cd {at}/0; exec 3>>h/d/f 4<h/d; flock 3; flock 4; echo; read x; echo 3 >&3; sync h/d/f"
     with subprocess.Popen(["sh", "-c", holding], user=ANN, group=ANN, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as ann:
         assert ann.stdout and ann.stdout.readline()

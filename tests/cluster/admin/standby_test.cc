@@ -1,5 +1,5 @@
-// Three metaservers as operators see them: take-overs, what is told, joining, forcing, upgrades. tests/fault/storm and
-// linear do the same under load and by chance.
+// Tests a primary metaserver with two standbys, as an operator uses them: failover, status reports, joining, forced
+// promotion and upgrades. tests/fault/storm.cc and tests/fault/linear test failover under load and with random faults.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/file.h>
@@ -25,7 +25,7 @@ namespace {
 namespace fs = std::filesystem;
 using nlohmann::json;
 
-// What the docs promise, and what a machine that is busy with other things may add.
+// The longest that a failover may take: the 5 s that the manual promises, plus 3 s for a busy test machine.
 constexpr Milliseconds kTakeOver{(5000 + 3000) * kSlowness};
 
 testing::AssertionResult Says(const Outcome& outcome, int exit, const std::string& words) {
@@ -51,12 +51,12 @@ class Standbys : public testing::Test {
         Shell("echo " + name + " >" + name + " && sync " + name, Milliseconds(60000), cluster_->mount());
     EXPECT_EQ(written.exit, 0) << written.Text();
   }
-  // Waits until that metaserver's gauges say that it has applied all that was done until now.
+  // Waits until the metrics of metaserver `name` show that it has applied every transaction committed so far.
   bool AppliesAll(const std::string& name) {
     const double txn = cluster_->Json({"status"})["transaction"];
     return Eventually([&] { return cluster_->Metric(name, "shoal_metaserver_applied_transaction") >= txn; });
   }
-  // Not through the mount, which may have it in its cache.
+  // Expects the file that Write(name) made. Reads it with `shoal cat`, since the mount might answer from its cache.
   void ExpectThere(const std::string& name) const { EXPECT_TRUE(Says(Shoal({"cat", "shoal:/" + name}), 0, name)); }
   void AddSetting(const std::string& line) const {
     for (const std::string& name : cluster_->Metaservers()) cluster_->Configure(name, line);
@@ -83,7 +83,7 @@ TEST_F(Standbys, ProgramsGoOnWhenThePrimaryDiesOrFreezes) {
   writer.Start();
   const Descriptor locked(open(cluster_->Path("locked").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
   ASSERT_EQ(flock(locked.get(), LOCK_EX), 0);
-  // It knows only a standby, and not the one that will serve in the end.
+  // Give a second mount only one standby's address. It must find the primary by itself, also after each failover.
   const std::string other = cluster_->dir() + "/run/other";
   ASSERT_EQ(MountAgain(other, AddressOf(StandbysOf(*cluster_)[0])).exit, 0);
   for (const bool kill : {true, false, true}) {
@@ -138,10 +138,11 @@ TEST_F(Standbys, OperatorsAreToldWhoLeadsAndWhatAFailureWouldMean) {
   EXPECT_TRUE(Says(Shoal({"health"}), 1, "shoal-etcd is not running"));
 }
 
-// That client may not know of the take-over, and answer from its cache.
+// A client that is too old to know about standbys may miss a failover and keep answering from its cache. So the new
+// primary must allow no changes until that client has stopped trusting its cache.
 TEST_F(Standbys, ATakeOverWaitsForTheCachesOfAClientThatKnowsNoStandbys) {
   ASSERT_NO_FATAL_FAILURE(Start());
-  AddSetting("session-timeout = 12s");  // so it trusts them for 10 s
+  AddSetting("session-timeout = 12s");  // a client then trusts its cache for 10 s (5/6 of the timeout)
   const std::string primary = PrimaryOf(*cluster_);
   EventLoop loop("old client");
   loop.Start();
@@ -193,7 +194,8 @@ TEST_F(Standbys, OneThatWasAwayCatchesUpFromTheLogOrCopiesTheMetadata) {
     return std::distance(std::sregex_iterator(log.begin(), log.end(), copied), std::sregex_iterator());
   };
   Write("big");
-  // The first is more than one frame takes, the second more than the log keeps.
+  // 80 changes of 60 kB exceed one 4 MiB message but fit in the 6 MiB log, so the standby must catch up from the log.
+  // 400 changes exceed the log, so it must copy the whole metadata.
   for (const int changes : {80, 400}) {
     const auto before = copies();
     StopServer(*cluster_, away);
@@ -201,7 +203,8 @@ TEST_F(Standbys, OneThatWasAwayCatchesUpFromTheLogOrCopiesTheMetadata) {
       ASSERT_EQ(setxattr(cluster_->Path("big").c_str(), "user.big", value.data(), value.size() - i, 0), 0);
     }
     const std::string primary = PrimaryOf(*cluster_);
-    // Its gauges are set together, once a second: until then that of the log may be from before the changes.
+    // The primary updates all its gauges together, once a second. Wait for an update, or log_bytes below could still be
+    // from before the changes.
     ASSERT_TRUE(AppliesAll(primary));
     ASSERT_TRUE(Eventually([&] { return cluster_->Metric(primary, "shoal_metaserver_log_bytes") < 7 << 20; }));
     cluster_->StartMissing();
@@ -214,7 +217,7 @@ TEST_F(Standbys, OneThatWasAwayCatchesUpFromTheLogOrCopiesTheMetadata) {
 
 TEST_F(Standbys, ACopySucceedsThoughMoreIsChangedMeanwhileThanTheLogKeeps) {
   ASSERT_NO_FATAL_FAILURE(Start());
-  AddSetting("standby-log = 256KiB");  // and eight times that for one that lags
+  AddSetting("standby-log = 256KiB");  // the primary keeps up to eight times this for a lagging standby
   AddSetting("copy-rate = 1MiB/s");
   for (const std::string& name : cluster_->Metaservers()) cluster_->Kill(name);
   cluster_->StartMissing();
@@ -260,7 +263,7 @@ TEST_F(Standbys, TheLastSurvivorGoesOnWhenItIsForcedTo) {
   EXPECT_EQ(waiting->Wait(Milliseconds(30000)).exit, 0);
   EXPECT_TRUE(Says(Shoal({"events"}), 0, "an operator has forced this metaserver"));
   Write("after");
-  cluster_->StartMissing();  // the others come back, with their old etcds
+  cluster_->StartMissing();  // restart the two killed metaservers, whose etcd data is now outdated
   EXPECT_EQ(PrimaryOf(*cluster_), standbys[1]);
   cluster_->Kill(standbys[1]);
   Write("later");
@@ -276,9 +279,11 @@ TEST_F(Standbys, ASurvivorThatLacksSomethingIsRestoredAndNotForced) {
   const std::vector<std::string> standbys = StandbysOf(*cluster_);
   const std::string &stale = standbys[0], data = cluster_->dir() + "/" + stale, file = cluster_->dir() + "/log/backup";
   ASSERT_TRUE(AppliesAll(stale));
-  cluster_->Kill(stale);  // it takes itself for in sync
+  cluster_->Kill(stale);  // its own state still says that it is in sync
   Write("lost");
-  const auto asked = Clock::now();  // they ask how far the primary is every second
+  // Wait 2 s. Clients and chunkservers ask the primary for its progress every second, so they will then know of
+  // transactions that the killed standby lacks.
+  const auto asked = Clock::now();
   Eventually([&] { return Clock::now() - asked > 2s; });
   cluster_->Kill(standbys[1]);
   cluster_->Kill(primary);
@@ -312,7 +317,7 @@ TEST_F(Standbys, AWipedEtcdIsNotTakenForANewCluster) {
            });
   };
   ASSERT_TRUE(Eventually(all_wait));
-  // Whichever is named, it is the one with the most, or that one is named instead.
+  // `force` either succeeds, or refuses and names a metaserver that has more of the log. In that case, force that one.
   Outcome forced = Shoal({"meta", "standby", "force", "metaserver-3"});
   if (std::smatch better; std::regex_search(forced.err, better, std::regex("standby force (metaserver\\S*)")))
     forced = Shoal({"meta", "standby", "force", better[1]});
@@ -384,7 +389,7 @@ TEST_F(Standbys, NoneServesAloneUntilStandbysAreDisabled) {
   EXPECT_TRUE(Says(Shoal({"meta", "standby", "disable"}), 0, "is the only metaserver now"));
   Write("alone");
   EXPECT_TRUE(Eventually([&] { return cluster_->Pid(standbys[1]) <= 0; }));
-  cluster_->StartMissing();  // leaves out those that were removed
+  cluster_->StartMissing();  // does not start the metaservers that were removed
   EXPECT_TRUE(Says(Shoal({"meta", "standby", "status"}), 0, "has no standbys"));
   cluster_->Kill(EtcdOf(primary));
   cluster_->Kill(primary);
@@ -402,7 +407,9 @@ TEST_F(Standbys, OneThatMissedTheDisablingCannotBeForced) {
   cluster_->Kill(standbys[0]);
   EXPECT_TRUE(Says(Shoal({"meta", "standby", "disable"}), 0, "is the only metaserver now"));
   EXPECT_TRUE(Eventually([&] { return cluster_->Pid(standbys[1]) <= 0; }));
-  cluster_->Kill(EtcdOf(standbys[0]));  // which may have the last record
+  // Kill the standby's etcd too. It may hold the final membership record, which would tell the standby that it was
+  // removed.
+  cluster_->Kill(EtcdOf(standbys[0]));
   ASSERT_EQ(StartMetaserver(*cluster_, standbys[0]).exit, 0);
   EXPECT_TRUE(Says(Shoal({"meta", "standby", "status"}), 0, "is still running as one"));
   EXPECT_TRUE(Says(Shoal({"meta", "standby", "force", standbys[0], "--others-are-gone"}), 1, "two primaries"));

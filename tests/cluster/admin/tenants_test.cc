@@ -1,4 +1,4 @@
-// Keys with a root, as an administrator and a tenant use them: in commands and in a mount.
+// Tests tenant keys, which are confined to one directory (--root), in commands and in a mount.
 #include <gtest/gtest.h>
 
 #include "tests/cluster/support/cluster.h"
@@ -6,7 +6,8 @@
 namespace shoal::test {
 namespace {
 
-// $ALL is the administrator's mount. `tenant` is shoal with the key, which lies as in a Secret of Kubernetes.
+// The start of each test's shell script. $ALL is the administrator's mount of the whole file system. `tenant` runs
+// shoal with the tenant's key, which is stored behind symlinks like a mounted Kubernetes Secret.
 constexpr const char* kTenantSetUp = R"sh(
   set -euxo pipefail
   export LC_ALL=C

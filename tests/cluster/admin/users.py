@@ -1,4 +1,4 @@
-"""A cluster on a machine with two ordinary users, who can't read its key."""
+"""A test cluster that root has mounted with the cluster key, for two ordinary users who can't read that key."""
 
 import os
 import pathlib
@@ -13,7 +13,10 @@ class SharedMachine(UserSite):
         self.at = self.new_mount()
 
     def make_home(self, path: str) -> pathlib.Path:
-        """Ann's and private. It has `f`, a removed `gone`, the snapshot `daily`, a quota and a feed."""
+        """Creates a private directory for Ann, with a quota and a change feed, and returns its path.
+
+        It has the file `f`, the file `gone` in its trash, and the snapshot `daily`, in which `f` has older content.
+        """
         home = pathlib.Path(self.at / path)
         home.mkdir(0o700, parents=True)
         os.chown(home, ANN, ANN)

@@ -1,4 +1,7 @@
-"""Random trees with every kind of file and attribute go back, and are copied, unchanged. SHOAL_SEED repeats a run."""
+"""Undo, restore, mirror, clone and cp -a must exactly reproduce random trees with many kinds of files and attributes.
+
+Set SHOAL_SEED to repeat a run.
+"""
 
 import collections
 import contextlib
@@ -21,7 +24,7 @@ def acl_with(owner: int, rest: int) -> bytes:
 
 
 def write_somewhere(path: pathlib.Path, chance: random.Random) -> None:
-    """May leave the size and the time as they were."""
+    """Writes at a random offset. Sometimes it keeps the size and resets the mtime, so those don't reveal the change."""
     if not path.is_file():
         path.touch(exist_ok=False)
     before = path.stat()
@@ -34,7 +37,7 @@ def write_somewhere(path: pathlib.Path, chance: random.Random) -> None:
 
 
 def change(top: pathlib.Path, chance: random.Random) -> None:
-    """Everything stays readable for its owner."""
+    """Makes one random change below `top`, ignoring errors. Every file stays readable for its owner."""
     paths = sorted(top.rglob("*"))
     new = chance.choice([top, *filter(pathlib.Path.is_dir, paths)]) / chance.choice(NAMES)
     old, rights = chance.choice(paths or [new]), acl_with(chance.choice((5, 7)), chance.randrange(8))
@@ -69,7 +72,9 @@ class Attributes(Mounted):
         chance, past, inside = random.Random(SEED), [], f"shoal:/{self.here.name}"
         os.chown(self.here, user, user)
         self.sh("mkdir tree below", user)
-        os.setxattr(self.here / "below", "system.posix_acl_default", acl_with(6, 7))  # locks out new directories' owners
+        # This default ACL gives the owner no search permission on new subdirectories. Copying into `below` must still
+        # work.
+        os.setxattr(self.here / "below", "system.posix_acl_default", acl_with(6, 7))
         for number in range(ROUNDS):
             past.append(self.state())
             self.sh(f"shoal snapshot create . s{number}", user)

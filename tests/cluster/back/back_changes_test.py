@@ -1,4 +1,4 @@
-"""Change feeds: what is recorded, with which path, who may read it, and that every gap is reported."""
+"""Tests change feeds: what is recorded and under which path, who may read it, and that missing records are reported."""
 
 import contextlib
 import ctypes
@@ -38,7 +38,7 @@ def listed(site: Site, path: object, *flags: object) -> list[Line]:
 
 
 class Watcher:
-    """`shoal watch`, from when it has found its place."""
+    """Runs `shoal watch`. The constructor returns once it is watching, so that it sees every later change."""
 
     def __init__(self, site: Site, path: object, *flags: object) -> None:
         self.output = site.top / f"watch-{random.SystemRandom().random()}"
@@ -69,11 +69,11 @@ class Watcher:
 
 
 class Replica:
-    """A tree that is kept up from a feed: the inode at each path. Each change must fit it."""
+    """A model of a directory tree (path to inode), built only from a change feed. Asserts that each change fits it."""
 
     def __init__(self) -> None:
         self.tree: dict[str, object] = {}
-        self.unknown: set[object] = set()  # the inodes of directories that have come from outside
+        self.unknown: set[object] = set()  # directories moved in from outside the feed, whose contents the model lacks
 
     def take(self, top: str) -> dict[str, object]:
         return {path[len(top) :]: self.tree.pop(path) for path in list(self.tree) if (path + "/").startswith(top + "/")}
@@ -85,7 +85,8 @@ class Replica:
         return not any(self.tree.get(str(above)) in self.unknown for above in pathlib.PurePath(path).parents)
 
     def has(self, path: str, inode: int) -> bool:
-        """What was exchanged for a path below an unknown directory may be any inode."""
+        """Returns whether `path` has that inode. A placeholder, left by an exchange with an unknown path, matches any.
+        """
         return self.tree[path] == inode or not isinstance(self.tree[path], int)
 
     def apply(self, line: Line) -> None:
@@ -118,7 +119,7 @@ class Replica:
 
 
 def change_at_random(dice: random.Random, top: pathlib.Path) -> None:
-    """Below `top`, where the feed is on for "in" and not for "out"."""
+    """Makes one random change below top/in, which has a change feed, or top/out, which has none. Ignores errors."""
     paths = sorted(path for side in ("in", "out") for path in (top / side).rglob("*"))
     directories = [top / "in", top / "in", top / "out", *filter(pathlib.Path.is_dir, paths)]
     new, old, other = dice.choice(directories) / dice.choice("abcdef"), *dice.choices(paths or [top / "none"], k=2)
@@ -286,9 +287,10 @@ class Changes(Mounted):
         self.sh("shoal changes on in --size 64KiB")
         with Watcher(self.site, self.feed) as watcher:
             watcher.process.send_signal(signal.SIGSTOP)
-            for number in range(1000):  # one page of 512 may still reach the reader
+            for number in range(1000):  # exceed the 512 records that the stopped reader may still get in one reply
                 (self.feed / f"{number:0200}").mkdir()
-            self.assertIn("shoal watch", self.site.run("clients"))  # nobody has waited for the end of its session
+            # The stopped reader still has its session, so the writes above did not wait for that to expire.
+            self.assertIn("shoal watch", self.site.run("clients"))
             await_that("the size is kept", lambda: 0 < self.ask("changes show in")["bytes"] <= 64 << 10)
             watcher.process.send_signal(signal.SIGCONT)
             self.assertIn("expired", watcher.failure()["message"])
@@ -315,7 +317,10 @@ class Faults(unittest.TestCase):
         self.site.run("changes", "on", "shoal:/in")
 
     def follow_random_changes(self, fault: Callable[[], None]) -> None:
-        """What a reader gets at once is what it gets later, when most paths are gone."""
+        """Makes random changes, calling `fault` twice among them, and checks the feed against the real tree.
+
+        A live reader and a later listing must agree, even though most paths are gone by the time of the listing.
+        """
         dice, mounts = random.Random(SEED), [self.site.new_mount("-o", "nosharecache") for _ in range(2)]
         with Watcher(self.site, "shoal:/in") as watcher:
             for step in range(400 if LONG else 180):
@@ -325,7 +330,8 @@ class Faults(unittest.TestCase):
             (mounts[0] / "in/end").mkdir()
             lines = watcher.until("created end")
         later = listed(self.site, "shoal:/in")
-        for one, other in zip(lines, later, strict=False):  # a file may have several names in a directory
+        # Compare only the directory of each path, since either of a file's hard links in it may be reported.
+        for one, other in zip(lines, later, strict=False):
             assert (one["cursor"], os.path.dirname(one["path"])) == (other["cursor"], os.path.dirname(other["path"]))
         for reading in (lines, later):
             replica = Replica()
@@ -379,7 +385,7 @@ class Faults(unittest.TestCase):
             os.fdatasync(files[1])
             self.assertEqual(brief(watcher.until("moved-in g"))[:2], ["modified f", "moved-in g"])
             for pid in (keeper, worker_of(keeper)):
-                with contextlib.suppress(ProcessLookupError):  # the keeper's end kills the worker, too
+                with contextlib.suppress(ProcessLookupError):  # killing the mount's keeper also kills its worker
                     os.kill(pid, signal.SIGKILL)
             watcher.until("closed f")
             watcher.until("closed g")
@@ -413,7 +419,8 @@ class Faults(unittest.TestCase):
         with Watcher(site, "shoal:/in", "--cursor", cursor):
             site.run("meta", "backup", site.top / "backup")
         saved = cursor.read_text()
-        cursor.write_text(saved.rpartition("-")[0] + "-1")  # as if another record had had that number
+        # Change the timestamp in the cursor, as if the metadata had been rolled back and the record's number reused.
+        cursor.write_text(saved.rpartition("-")[0] + "-1")
         with Watcher(site, "shoal:/in", "--cursor", cursor) as watcher:
             self.assertIn("gone back", watcher.failure()["message"])
         cursor.write_text(saved)

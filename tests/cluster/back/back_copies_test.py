@@ -1,4 +1,4 @@
-"""Every way to copy a tree, against one table: each gives what GNU `cp -a` gives."""
+"""Each way to copy a tree in Shoal must give the same modes, owners and attributes as GNU `cp -a`."""
 
 import os
 import pathlib
@@ -8,7 +8,7 @@ from back_site import ANN, BOB, CAPABILITY, EVE, STAFF, Mounted, acl, state_of
 
 FOR_EVE = acl((1, 7, -1), (2, 7, EVE), (4, 5, -1), (16, 7, -1), (32, 0, -1))
 FOR_ANN = acl((1, 6, -1), (2, 4, ANN), (4, 0, -1), (16, 4, -1), (32, 0, -1))
-# name: mode, owner, group, extended attributes
+# The entries of the source tree. For each name: (mode, owner, group, extended attributes).
 TABLE = {
     "secondary-group": (0o640, ANN, STAFF, {}),
     "plain": (0o660, ANN, ANN, {}),
@@ -82,7 +82,7 @@ class Copies(Mounted):
         self.assertEqual(state_of(self.here / "below/file")["."][:4], ("0o100640", ANN, STAFF, {}))
 
     def test_directories_that_exist(self) -> None:
-        """A copy that is made again must not leave open what has become private."""
+        """Like GNU cp -a, copying onto an existing directory must update its permissions, or it could stay too open."""
         self.sh("ln -s copy below/link")
         for source, target in (("source", "copy"), ("source/.", "copy"), ("source/directory/.", "link")):
             with self.subTest(source):
@@ -97,7 +97,7 @@ class Copies(Mounted):
         self.assertEqual(state_of(self.here / "to"), state_of(self.here / "from"))
 
     def interrupt(self, flag: str) -> str:
-        """By a quota. Gives the command, which can now finish."""
+        """Starts `shoal cp FLAG`, and makes it fail halfway on a quota. Removes the quota, and returns the command."""
         self.sh("mkdir -p from/{new,old,read-only} to/from/old; chmod 700 to/from/old", ANN)
         self.sh("for name in from/*; do echo text > $name/file; done; chmod 555 from/read-only", ANN)
         command = f"shoal cp {flag} from shoal:/{self.here.name}/to"

@@ -1,4 +1,7 @@
-"""The cost of going back follows the number of files. Work is counted, since times vary: `tools/bench trees` has those."""
+"""The cost of diff, undo, undelete and restore must grow linearly with the number of files.
+
+These tests count the metaserver's work, since times vary. `tools/bench trees` measures the times.
+"""
 
 from back_site import Mounted, now
 
@@ -7,7 +10,7 @@ WORK = ("calls", "cache_hits", "cache_misses")
 
 class Cost(Mounted):
     def cost(self, script: str) -> float:
-        """The metaserver's calls, and the records that they read."""
+        """Runs the script, and returns the number of metaserver requests plus the number of records that they read."""
 
         def so_far() -> float:
             return sum(self.site.metric("metaserver", f"shoal_metaserver_{name}_total") for name in WORK)

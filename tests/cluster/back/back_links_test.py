@@ -1,4 +1,7 @@
-"""Hard links lead out of a quota but not into one, so the order in which restore and mirror make them matters."""
+"""Restore and mirror must create hard links in an order that quotas allow.
+
+A file under a quota can get a link outside it, but a file outside can't get a link inside.
+"""
 
 from back_site import Mounted
 

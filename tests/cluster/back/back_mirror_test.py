@@ -1,4 +1,4 @@
-"""A mirror between two clusters after mistakes and losses."""
+"""Tests `shoal mirror` between two clusters, after lost or corrupt chunks and users' mistakes."""
 
 import json
 import re
@@ -61,7 +61,8 @@ class Mirror(unittest.TestCase):
         write(self.second.file_of(chunk, chunk["replicas"][0]), b"rotten", 2_000_000)
         write(self.source / "file", b"new")
         self.first.shoal(*self.words())
-        if self.second.shoal("cp", "shoal:/data/file", str(self.second.top / "read")).returncode:  # finds the rot
+        # Reading the file makes the target cluster detect the corruption, if it is still there.
+        if self.second.shoal("cp", "shoal:/data/file", str(self.second.top / "read")).returncode:
             self.await_lost(self.second, "shoal:/data/file")
         self.mirror()
         self.assertTrue(self.second.read("shoal:/data/file") == self.first.read("shoal:/data/file"))
@@ -78,9 +79,10 @@ class Mirror(unittest.TestCase):
         self.mirror()
 
     def test_failing_back_keeps_a_round_that_was_just_replaced(self) -> None:
-        for keep in (3, 10, 30):  # until the last two rounds take less than that
+        # On a slow machine, retry with a longer --keep, until the last two mirror runs finish within it.
+        for keep in (3, 10, 30):
             good = self.mirror("--overwrite")["snapshot"]
-            time.sleep(keep)  # so that its age is above --keep
+            time.sleep(keep)  # make the snapshot older than --keep, which must count from its replacement
             write(self.source / "file", b"%d" % keep)
             replaced = time.monotonic()
             self.mirror()

@@ -1,6 +1,7 @@
-"""Random histories of several users who save as programs do, and every way back from them. SHOAL_SEED repeats one.
+"""Checks restore, undo, undelete and mirror after several users have changed a tree at random, as programs would.
 
-Each write adds a line that names its user, so the lines tell whose bytes a tree has, and what somebody can read.
+Each write adds a line that names its user, so the lines show whose data a tree has, and whose data a user can read. Set
+SHOAL_SEED to repeat a run.
 """
 
 import contextlib
@@ -63,7 +64,7 @@ class Model(Mounted):
         return sorted(pathlib.Path(directory) for directory, _, _ in os.walk(self.tree))
 
     def act(self, user: int) -> None:
-        """Many acts are refused, but none halfway."""
+        """Makes one random change as `user`. Many are refused, but a save of several steps never fails halfway."""
         chance, directories = self.chance, self.directories()
         place, other = chance.choice(directories), chance.choice(directories)
         file, kind = place / chance.choice("fgh"), chance.randrange(14)
@@ -88,7 +89,7 @@ class Model(Mounted):
 
     def settings(self) -> list[str]:
         paths = " ".join(str(path) for path in self.directories() if path.name.startswith("set"))
-        show = "shoal replicas show $path | sed '/^$/,$d'; "  # what follows is the progress of the whole cluster
+        show = "shoal replicas show $path | sed '/^$/,$d'; "  # cut off the whole cluster's progress, which varies
         show += "shoal quota show $path | sed 's/%[^%]*$//' || true; "
         show += "shoal trash list $path | grep -o 'for 9.*' || true"
         return self.sh(f"for path in {paths}; do {show}; done").splitlines()
@@ -104,7 +105,8 @@ class Model(Mounted):
         user, before, lines = self.chance.choice(USERS), state_of(self.tree), readable_lines(self.tree)
         answer = self.ask(f"undo tree --user {user} --since {since}")
         left = readable_lines(self.tree)
-        # The user's copy of a file goes, also if the original can't return because its name is taken.
+        # Undo must lose no line of another user, except from files that it reports as conflicts. It removes the user's
+        # copy of a file even if the original can't be put back because its name is taken.
         conflicts = [one["path"] for one in answer["changes"] if one["change"] == "conflict"]
         originals = [self.tree / ".snapshots" / name / path for path in conflicts]
         reported = {line for path in originals if path.is_file() for line in path.read_text().split()}
@@ -117,7 +119,9 @@ class Model(Mounted):
 
     def undelete(self, *_: object) -> None:
         before = state_of(self.tree)
-        for backup in self.ask("snapshot list tree")["snapshots"]:  # where one of the whole area took too long
+        # Delete the tree's own snapshots, which would block its removal. Restore and undo make one if their backup
+        # snapshot of the parent directory takes too long.
+        for backup in self.ask("snapshot list tree")["snapshots"]:
             if not backup["inherited"]:
                 self.sh(f"shoal snapshot delete tree {backup['name']}")
         self.sh("rm -r tree; shoal undelete tree")

@@ -1,4 +1,4 @@
-"""SQLite, git and PostgreSQL pass their own checks after each way of going back."""
+"""SQLite, git and PostgreSQL must pass their own integrity checks after undelete, undo, restore and mirror."""
 
 import pwd
 from collections.abc import Iterator
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from back_site import ANN, BOB, Mounted, now
 
 GIT = "git -C d -c user.name=test -c user.email=test@example.invalid"
-KEEP_LOG = "'.dbconfig no_ckpt_on_close on'"  # as if SQLite still had the database open
+KEEP_LOG = "'.dbconfig no_ckpt_on_close on'"  # keep the write-ahead log on exit, as if the database were still open
 POSTGRES = """PATH=$(ls -dv /usr/lib/postgresql/*/bin | tail -n 1):$PATH; export PGHOST=$(mktemp -d)
     serve() { pg_ctl -s -w -D d -l $PGHOST/log -o "-k $PGHOST -c listen_addresses= -c fsync=off" start; }
     trap 'pg_ctl -s -w -D d stop || true; rm -r $PGHOST' EXIT
@@ -16,7 +16,10 @@ POSTGRES = """PATH=$(ls -dv /usr/lib/postgresql/*/bin | tail -n 1):$PATH; export
 
 class Programs(Mounted):
     def ways_back(self, user: int, work: str, victim: str) -> Iterator[str]:
-        """After each, `d` must be as the first `work` left it."""
+        """Changes the directory `d` and reverts it, in one way after another, and yields the name of each way.
+
+        At each yield, `d` must be as it was when this was called.
+        """
         self.sh("shoal snapshot create . good")
         since = now()
         self.sh(f"rm d/{victim}; shoal undelete d --since '2 hours ago'", user)
@@ -83,10 +86,10 @@ class Programs(Mounted):
 
 
 class Shared(Mounted):
-    """Undo beside a second user of the same repository or database."""
+    """Tests undoing one user's changes when a second user has worked in the same git repository or SQLite database."""
 
     def undo_after(self, *works: tuple[int, str], top: str = ".") -> int:
-        """Returns the number of conflicts."""
+        """Takes a snapshot, runs each (user, script), and undoes Ann's changes. Returns the number of conflicts."""
         self.sh("chmod -R a+rwX .; shoal snapshot create .")
         since = now()
         for user, work in works:

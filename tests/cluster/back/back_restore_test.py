@@ -1,4 +1,4 @@
-"""Restore and undo beside other users and settings, and who can read a snapshot."""
+"""Tests restore and undo with several users and with directory settings, and checks who can read a snapshot."""
 
 import json
 import mmap
@@ -17,7 +17,7 @@ SAVES = {
 
 class Undo(Mounted):
     def snapshot(self) -> str:
-        """Returns the command that undoes what Ann does from now on."""
+        """Takes a snapshot, and returns the `shoal` arguments that undo what Ann does from now on."""
         self.sh("shoal snapshot create .")
         return f"undo . --user {ANN} --since {now()}"
 
@@ -118,7 +118,8 @@ class Restore(Mounted):
                 shoal policy set tenant --code none
                 shoal key client {top} --root {tenant.removeprefix("shoal:")} > ../{top}.key; chmod 600 ../{top}.key""")
             mount = self.site.new_mount("--key", self.here / f"{top}.key")
-            # Only the settings: what follows them changes once a repair has found no second server.
+            # Show only the settings. The rest of the output changes when repair finds that there is no second
+            # chunkserver.
             show = f"""cd {top}; shoal quota show tenant/inner | sed "s/%[^%]*$//"
                 for path in inner file inner/file; do shoal replicas show tenant/$path | sed '/^$/,$d'; done
                 shoal policy show tenant | head -1; shoal trash list tenant/inner --json | grep -E '"(on|trash_on)"' || true"""

@@ -1,4 +1,5 @@
-"""A directory's number of copies and its policy apply to whatever arrives there."""
+"""A directory's number of copies and its storage policy must apply to files that are moved, linked or copied into it.
+"""
 
 from back_site import Mounted
 from support.cluster_site import MIB, content, write
@@ -107,7 +108,9 @@ class Settings(Mounted):
         self.sh("echo > shared; shoal snapshot create . older; echo > later")
         self.assertIn("1 shared chunk", self.sh("shoal replicas set 2 . --recursive --wait"))
         self.sh("shoal snapshot create . newer; mkdir to; shoal replicas set 1 to; echo > probe; mv probe to")
-        self.await_copies("to/probe", 1)  # so the list has been gone through
+        # Copies are adjusted in the background. Wait until that has reached this newer file, or the next check could
+        # pass merely by being too early.
+        self.await_copies("to/probe", 1)
         self.await_copies("shared", 3)
         self.sh("shoal snapshot delete . older")
         self.await_copies("shared", 2)

@@ -28,7 +28,7 @@ def acl(*entries: tuple[int, int, int]) -> bytes:
 
 
 def now() -> str:
-    """As --since takes it."""
+    """Returns the current time in a format that --since accepts."""
     return datetime.datetime.now(datetime.UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
@@ -51,7 +51,7 @@ def acting_as(user: int) -> Iterator[None]:
 
 
 def state_of(top: pathlib.Path) -> State:
-    """All that a copy keeps, but for the times of directories."""
+    """Returns, by relative path, each entry's mode, owner, group and xattrs, and a regular file's content and mtime."""
     state: State = {}
     for path in [top, *top.rglob("*")] if top.is_dir() else [top]:
         facts = path.lstat()
@@ -63,7 +63,7 @@ def state_of(top: pathlib.Path) -> State:
 
 @needs_root
 class Mounted(unittest.TestCase):
-    """The tests of a class share a cluster. Each works in a directory of its own, `here`, which all may write."""
+    """A base class whose tests share a mounted cluster. Each test gets its own world-writable directory, `here`."""
 
     site: Site
     mount: pathlib.Path
@@ -76,7 +76,8 @@ class Mounted(unittest.TestCase):
         cls.site = cls.enterClassContext(Site(cls.chunkservers))
         cls.mount = cls.site.new_mount()
         cls.site.top.chmod(0o755)
-        shutil.copy(cls.site.programs / "shoal", cls.site.top)  # users may be unable to reach the build
+        # The test users may have no access to the build directory.
+        shutil.copy(cls.site.programs / "shoal", cls.site.top)
 
     def setUp(self) -> None:
         self.here = self.mount / self.id().rpartition(".")[2]
@@ -84,7 +85,8 @@ class Mounted(unittest.TestCase):
         self.here.chmod(0o777)
 
     def attempt(self, script: str, user: int = 0) -> subprocess.CompletedProcess[str]:
-        """In `here`. The script finds `shoal`, with the cluster's key."""
+        """Runs a bash script as `user` in the test's directory, with `shoal` and the cluster key. The script may fail.
+        """
         key, settings = self.site.top / f"key-{user}", (self.site.folder / "shoal.conf").read_text()
         os.chown(shutil.copy(self.site.folder / "cluster.key", key), user, user)
         environment = {

@@ -1,4 +1,4 @@
-"""What undelete brings back, who sees the trash, and how it gives space back."""
+"""Tests what undelete brings back, who can see the trash, and how the trash is purged when space runs out."""
 
 import contextlib
 import errno
@@ -87,7 +87,9 @@ class Undelete(Mounted):
             holder.start()
             holder.join()
         (self.here / "d/thread.lock").unlink()
-        time.sleep(11)  # longer than a process counts as a writer
+        # Outlast the 10 s for which the mount remembers that this process wrote files. The lock file that it removes
+        # afterwards must still count as temporary, and stay in the trash.
+        time.sleep(11)
         self.sh("touch other")
         (self.here / "d/long.lock").unlink()
         self.sh("rm d/notes; shoal undelete d --since 1h")
@@ -130,7 +132,9 @@ class Undelete(Mounted):
         for remove in ("rm d/*", "for name in d/*; do rm $name; done; rmdir d", "find d -type f -delete"):
             self.sh(f"cd d; touch {' '.join(names)}; cd ..; {remove}; shoal undelete d")
             self.assertEqual(self.names("d"), names)
-        for path in (self.here / "d").iterdir():  # by the process that has written them
+        # Here one process both writes and removes the files. They must still come back, since it lists the directory
+        # first.
+        for path in (self.here / "d").iterdir():
             path.write_text("text")
         for name in os.listdir(self.here / "d"):
             os.remove(self.here / "d" / name)

@@ -1,4 +1,4 @@
-"""`shoal mirror` between two clusters: keys, a kill, outages and the lag."""
+"""Tests `shoal mirror` between two clusters: wrong arguments, resuming after a kill, and the lag metric in outages."""
 
 import contextlib
 import json
@@ -38,7 +38,10 @@ class Mirror(unittest.TestCase):
         return process
 
     def start_target(self) -> None:
-        """A session that was not closed holds up locks and snapshots until it ends."""
+        """Starts the target's metaserver with a short session timeout.
+
+        A session that was never closed blocks locks and snapshots until it expires.
+        """
         self.assertEqual(self.target.try_start("metaserver", "--session-timeout", "5s").returncode, 0)
 
     def metric(self, name: str) -> float:

@@ -1,4 +1,4 @@
-"""The cache serves only current bytes, whoever has changed the file or the cache, and however."""
+"""A client's disk cache must never return outdated data, whoever changes the file or damages the cache."""
 
 import contextlib
 import os
@@ -33,7 +33,7 @@ class Vandal:
         if not files:
             return
         one, other = chance.choice(files), chance.choice(files)
-        with contextlib.suppress(FileNotFoundError):  # a mount has removed it
+        with contextlib.suppress(FileNotFoundError):  # a mount has just deleted the cache file
             before = one.read_bytes()
             match chance.randrange(7):
                 case 0:
@@ -56,7 +56,7 @@ class Coherence(CacheCase):
         chance = random.Random(SEED)
         mounts = [CachedMount(self.site, self.disk / name, "16M") for name in ("one", "two")]
         vandal, hits = Vandal(chance, mounts), 0
-        # Small, large, and across the end of a chunk.
+        # (offset, size) of the data in each file: small, large, and across a chunk boundary.
         spans = {"small": (0, 20_000), "large": (0, 2 * MIB), "far": (CHUNK - MIB // 2, MIB)}
         for name, (start, size) in spans.items():
             for folder in (self.here, self.disk):
@@ -66,7 +66,7 @@ class Coherence(CacheCase):
             paths = [mount.at / self.name / name, self.disk / name]
             offset, length = start + chance.randrange(size), chance.choice([1, BLOCK, 3 * BLOCK + 5, size // 3])
             kind, new = chance.randrange(24), chance.randbytes(length)
-            if kind < 2:  # with a read before the file is closed
+            if kind < 2:  # write, and read it back before closing the file
                 write(paths[1], new, offset)
                 with open(paths[0], "r+b", buffering=0) as file:
                     os.pwrite(file.fileno(), new, offset)
@@ -141,7 +141,8 @@ class Coherence(CacheCase):
             site.run("meta", "restore", site.top / "backup", "--to", site.folder / "metaserver", "--move-aside")
             site.restart(*site.servers)
             site.await_well()
-            # A read waits for the chunkserver's first lease. Without one, the cache gets no checksums, and misses.
+            # Read a file first, which waits until the restarted chunkserver may serve. Before then, the mount could not
+            # get the checksums that validate its cached blocks, and would count misses.
             site.run("cp", "shoal:/settle", site.top / "settle")
             mount.mount("64M")
             self.assertTrue(read(mount.at / "file") == patched(DATA, 9, b"later"))

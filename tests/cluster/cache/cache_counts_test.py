@@ -1,4 +1,4 @@
-"""What the cache saves, what it keeps when it is full, and its options and commands."""
+"""Tests a client's disk cache: the traffic it saves, what it keeps when it is full, and its options and commands."""
 
 import json
 import os
@@ -22,7 +22,7 @@ class Counts(CacheCase):
         return [f"{self.name}/{folder}/{number}" for number in range(files)]
 
     def scan(self, mount: CachedMount, names: list[str]) -> float:
-        """The share of the bytes that were not fetched."""
+        """Reads the files, and returns the fraction of their bytes that did not have to come from the chunkservers."""
         before = mount.fetched()
         size = sum(len(read(mount.at / name)) for name in names)
         mount.settle()
@@ -48,7 +48,9 @@ class Counts(CacheCase):
         old, new = self.fill("old", 16, 2 * MIB), self.fill("new", 4, 2 * MIB)
         mount = self.mount("16M")
         self.assertEqual(self.scan(mount, old), 0)
-        for _ in range(5):  # more than eight times its size
+        # Unused data may be evicted after reads of eight times the cache's size. Read more than that: data that is
+        # still being reread must stay.
+        for _ in range(5):
             self.assertGreaterEqual(self.scan(mount, old), 0.45)
         self.assertLessEqual(mount.disk_bytes(), 16 * MIB)
         self.assertLess(self.scan(mount, new * 2), 0.1)
@@ -67,7 +69,7 @@ class Counts(CacheCase):
         self.assertLessEqual(mount.disk_bytes(), 16 * MIB)
         mount.unmount()
         for segment in mount.segments():
-            write(segment, (1).to_bytes(8, sys.byteorder), 16)  # last used in 1970
+            write(segment, (1).to_bytes(8, sys.byteorder), 16)  # set the cache file's "last used" time to 1970
         mount.mount("16M")
         self.scan(mount, new)
         self.assertEqual(self.scan(mount, new), 1)

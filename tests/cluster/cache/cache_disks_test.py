@@ -1,4 +1,4 @@
-"""A cache's disk that is full, hangs or fails causes misses, and nothing else."""
+"""If the disk of a client's cache is full, hangs or fails, reads must still succeed, as cache misses."""
 
 import contextlib
 import os
@@ -18,7 +18,8 @@ DATA = content(3 * MIB)
 @needs_root
 class Disks(CacheCase):
     def on_own_disk(self, image: pathlib.Path) -> CachedMount:
-        """With one of two files in the cache."""
+        """Returns a mount whose cache is on a new ext4 in `image`. The file "cached" is in the cache; "other" is not.
+        """
         self.cache.mkdir()
         run("mkfs.ext4", "-q", "-O", "^has_journal", image, "24M")
         run("mount", "-o", "loop,noinit_itable", image, self.cache)
@@ -85,7 +86,7 @@ class Disks(CacheCase):
             mount.unmount()
 
     def test_reads_that_hang_or_fail_are_misses(self) -> None:
-        below = self.site.new_mount()  # has the disk's image
+        below = self.site.new_mount()  # holds the cache disk's image, so freezing this mount hangs that disk
         mount = self.on_own_disk(below / "image")
         run("sync", "--file-system", self.cache)
         for path in (*mount.segments(), below / "image"):

@@ -1,4 +1,4 @@
-"""A mount with a cache on its disk, and what the tests count of it."""
+"""Test helpers for a mount with a disk cache: mounting it, reading through it, and counting its traffic."""
 
 import mmap
 import os
@@ -14,7 +14,7 @@ from support.cluster_site import MIB, Site
 from support.dev_cluster import free_address, worker_of
 
 BLOCK = 4096
-BLOCKS_AT = 260 << 10  # in a segment
+BLOCKS_AT = 260 << 10  # the offset at which the cached blocks begin in a cache file (a segment)
 
 
 def run(*words: object) -> None:
@@ -22,7 +22,10 @@ def run(*words: object) -> None:
 
 
 def read(path: pathlib.Path, offset: int = 0, size: int = 1 << 40) -> bytes:
-    """Past the kernel's pages, so that the mount is asked for every byte. An unaligned buffer would split blocks."""
+    """Reads with O_DIRECT, so that every byte comes from the mount and not from the kernel's page cache.
+
+    The buffer is page-aligned, since an unaligned one would make the kernel split requests in the middle of blocks.
+    """
     with open(os.open(path, os.O_RDONLY | os.O_DIRECT), "rb", buffering=0) as file, mmap.mmap(-1, MIB) as buffer:
         pieces = []
         while size and (got := os.preadv(file.fileno(), [memoryview(buffer)[:size]], offset)):
@@ -43,7 +46,8 @@ class CachedMount:
 
     def unmount(self) -> None:
         self.site.run("umount", self.at, seconds=60)
-        self.site.stop(self.at.name)  # another test's mount namespace may have a copy of the mount
+        # End the process explicitly: a copy of the mount in another test's mount namespace could keep it running.
+        self.site.stop(self.at.name)
 
     def remount(self, size: str = "") -> None:
         self.settle()
@@ -54,7 +58,7 @@ class CachedMount:
         return self.site.ask("cache", verb, self.at / name, *flags)["paths"][0]
 
     def settle(self) -> None:
-        """Waits until what was read is stored: `show` does that for any file."""
+        """Waits until the blocks read so far are stored in the cache. `shoal cache show` on any file waits for that."""
         self.ask("show", "settle")
 
     def metric(self, name: str) -> int:
@@ -62,14 +66,14 @@ class CachedMount:
             return int(float(re.findall(rf"^shoal_client_{name} (\S+)", page.read().decode(), re.M)[0]))
 
     def fetched(self) -> int:
-        """Bytes of data from the chunkservers."""
+        """Returns the bytes of file data that the mount has read from the chunkservers."""
         return self.metric("read_bytes_total")
 
     def worker(self) -> int:
         return worker_of(self.site.pid(self.at.name))
 
     def received(self) -> int:
-        """Bytes of any kind on the worker's connections."""
+        """Returns all bytes, data or not, that the mount's worker process has received on its open TCP connections."""
         sockets = subprocess.check_output(["ss", "-tinpHO"], text=True).splitlines()
         own = f"pid={self.worker()},"
         return sum(int(count) for line in sockets if own in line for count in re.findall(r"bytes_received:(\d+)", line))
@@ -85,7 +89,7 @@ class CachedMount:
 
 
 class CacheCase(unittest.TestCase):
-    """The cases of a class share a cluster, and a mount without a cache."""
+    """A base class whose tests share a cluster, and `plain`, a mount without a disk cache."""
 
     site: Site
     plain: pathlib.Path
@@ -94,7 +98,7 @@ class CacheCase(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         cls.disk = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="shoal-")))
-        if os.geteuid() == 0:  # a disk that other tests keep busy would count as slow
+        if os.geteuid() == 0:  # use tmpfs: the cache would bypass a real disk that other tests make slow
             run("mount", "-t", "tmpfs", "none", cls.disk)
             cls.addClassCleanup(run, "umount", "--lazy", cls.disk)
         cls.site = cls.enterClassContext(Site(3))
@@ -110,7 +114,7 @@ class CacheCase(unittest.TestCase):
         return CachedMount(self.site, self.cache, size, *flags)
 
     def assert_reads(self, mount: CachedMount, name: str, data: bytes, fetched: int | None = None) -> None:
-        """`fetched`: exactly so many bytes come from the chunkservers."""
+        """Asserts that the file has `data`, and that exactly `fetched` bytes, if given, come from the chunkservers."""
         before = mount.fetched()
         self.assertTrue(read(mount.at / self.name / name) == data, name)
         if fetched is not None:
