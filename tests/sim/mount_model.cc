@@ -1,8 +1,9 @@
-// A reading client for the simulator, which has no kernel: the Engine under a model of what a mount's kernel caches.
+// A read-only client for the simulator, which can't run a FUSE mount. It is the client's core (Engine) under a model of
+// the kernel's caches.
 //
-// Its arguments are a client's configuration file, and perhaps the directory of a disk cache. It answers each line
-// "PATH OFFSET LENGTH" of its input with the line "ERRNO SIZE COUNT" and COUNT bytes. At the end it prints counters of
-// the disk cache, as lines "NAME VALUE". mount_model.py is the other end.
+// Its arguments are a client configuration file and, optionally, the directory of a disk cache. It answers each input
+// line "PATH OFFSET LENGTH" with the line "ERRNO FILE_SIZE COUNT" and COUNT bytes. At the end of the input, it prints
+// the disk cache's counters as lines "NAME VALUE". mount_model.py runs this program.
 #include <fmt/format.h>
 
 #include <iostream>
@@ -19,7 +20,8 @@ struct Answer {
   std::string bytes;
 };
 
-// Keeps names, sizes and bytes by the rules of fuse/, and answers from them without asking the engine.
+// Caches names, sizes and bytes as the kernel does for a mount (fuse/). Until the engine invalidates them with Drop, it
+// answers reads from them without asking the engine.
 class KernelModel : public client::Caches {
  public:
   explicit KernelModel(client::Engine& engine) : engine_(engine) {}
@@ -46,7 +48,7 @@ class KernelModel : public client::Caches {
   }
 
  private:
-  static constexpr int kWalks = 2;  // Linux repeats a call once after ESTALE
+  static constexpr int kWalks = 2;  // attempts per read: Linux repeats a path lookup once after ESTALE
   struct Cached {
     std::map<std::string, InodeId> names;
     std::optional<uint64_t> size;
@@ -85,7 +87,8 @@ class KernelModel : public client::Caches {
     const uint64_t drops = drops_[file];
     const Result<Payload> read = co_await engine_.Read(*opened.handle, offset, length);
     const std::string bytes = read ? std::string(Flatten(*read).view()) : "";
-    // The kernel keeps every page that it is given. A drop waits for the reads under way, and takes their pages too.
+    // The kernel caches every page that it reads. But an invalidation waits for reads in progress and removes their
+    // pages too, so don't cache the bytes if Drop was called during the read.
     if (read && drops_[file] == drops) cached_[file].ranges[{offset, length}] = bytes;
     (void)co_await engine_.Release(std::move(opened.handle), false);
     if (!read) co_return Fail(read.error());
@@ -117,7 +120,7 @@ int Serve(const char* config, const char* cache) {
   KernelModel kernel(*engine);
   loop.Sync([&] { engine->UseCaches(&kernel); });
   if (!RunOn(loop, engine->Start())) _exit(1);
-  std::ios::sync_with_stdio(false);  // the simulator does not see the reads of stdio
+  std::ios::sync_with_stdio(false);  // makes cin call read, which the simulator intercepts; stdio bypasses it
   std::string path;
   uint64_t offset = 0;
   for (size_t length = 0; std::cin >> path >> offset >> length;) {

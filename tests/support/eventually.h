@@ -1,4 +1,4 @@
-// Eventually: for conditions that nothing announces.
+// Eventually polls for a condition that can't be waited for otherwise. TIMED marks assertions about elapsed time.
 #pragma once
 
 #include <algorithm>
@@ -17,23 +17,25 @@ inline constexpr int kSlowness = 4;
 inline constexpr int kSlowness = 1;
 #endif
 
-// False in the default tier, which must pass on a machine of any speed.
+// Returns whether assertions about elapsed time are checked. They are not in the default test tier
+// (SHOAL_TIER=default), which must pass on a machine of any speed.
 inline bool IsTimed() {
   const char* tier = std::getenv("SHOAL_TIER");
   return tier == nullptr || std::string_view(tier) != "default";
 }
 
-// Wraps an assertion that a busy machine can fail: TIMED(EXPECT_LT(took, 2s)). The default tier leaves it out. The
-// other tiers repeat a test in which only such assertions failed; tools/verdict knows them by the mark.
+// Wraps an assertion that a busy machine can fail, as in TIMED(EXPECT_LT(took, 2s)). The default test tier skips it. In
+// the other tiers, tools/verdict repeats a test once if only such assertions have failed; it recognizes them by
+// "[timing]".
 #define TIMED(assertion) \
   for (bool timed = ::shoal::test::IsTimed(); timed; timed = false) assertion << "[timing] "
 
-// For a case that has no other assertions.
+// Skips the whole test case in the default test tier. Use it in a case whose assertions are all about elapsed time.
 #define SKIP_UNLESS_TIMED() \
   if (!::shoal::test::IsTimed()) GTEST_SKIP() << "only in tools/test full"
 
-// Polls until the condition holds; returns false if it still does not when the time is over. Calls the condition on
-// the caller's thread, more and more rarely, down to once in 10 ms.
+// Polls `condition` on the caller's thread, at intervals that double from 0.1 ms up to 10 ms. Returns true once it
+// holds, or false if it still doesn't after `limit` (times kSlowness).
 inline bool Eventually(const std::function<bool()>& condition,
                        std::chrono::milliseconds limit = std::chrono::seconds(30)) {
   using Clock = std::chrono::steady_clock;

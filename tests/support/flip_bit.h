@@ -1,4 +1,4 @@
-// FlipBit: damage to a real file.
+// FlipBit: damages a real file for a test.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -9,7 +9,8 @@
 
 namespace shoal::test {
 
-// Unlike writing a fixed byte, it always changes the file. A second call undoes it. Errors fail the test.
+// Flips one bit of the byte at offset `at`. Unlike writing a fixed byte, this always changes the file, and a second
+// call undoes it. An error fails the test.
 inline void FlipBit(const std::string& path, uint64_t at) {
   std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
   const int byte = file.seekg(static_cast<std::streamoff>(at)).get();

@@ -12,9 +12,10 @@
 
 namespace shoal::test {
 
-// A free port on loopback that stays the test's: while none of its servers listens there, neither another test nor an
-// outgoing connection can get it. The test's own server can, as SO_REUSEADDR lets sockets share a port on which nobody
-// listens (socket(7)). Owner: a test; may be moved. Failures abort the test program.
+// Reserves a free loopback port for a test, by binding a socket that never listens. So while the test's server is
+// stopped, neither another test nor an outgoing connection can get the port. The server itself can still bind it,
+// because SO_REUSEADDR lets sockets share a port on which nobody listens (socket(7)). Movable. A failure aborts the
+// test program.
 class HeldPort {
  public:
   HeldPort() : fd_(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) {
@@ -23,7 +24,7 @@ class HeldPort {
     at.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     socklen_t size = sizeof at;
     const int on = 1;
-    // It shares only after it has the port, which so is nobody else's.
+    // Set SO_REUSEADDR only after bind, so that the kernel picks a port that no other socket has.
     if (bind(fd_, reinterpret_cast<sockaddr*>(&at), size) != 0 ||
         setsockopt(fd_, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
         getsockname(fd_, reinterpret_cast<sockaddr*>(&at), &size) != 0) {

@@ -1,4 +1,5 @@
-// Preloaded, it switches off the safeguard that SHOAL_MUTATION names. See MUTATED in common/base/fault_point.h.
+// When this library is preloaded into a Shoal program, it switches off the safeguard that SHOAL_MUTATION names, so that
+// a test can check that the loss is noticed. See MUTATED in common/base/fault_point.h.
 #include <cstdlib>
 #include <cstring>
 

@@ -1,4 +1,5 @@
-// The packed replicas of a data directory, as tests find them on the disk to look at them or to damage them.
+// Finds the replicas in a chunkserver's packs (files that hold many small replicas), so that tests can inspect or
+// damage them.
 #pragma once
 
 #include <string>
@@ -9,7 +10,7 @@
 
 namespace shoal::test {
 
-// A slot that is not blank; its checksum was not looked at. A plain value.
+// One replica in a pack file, with its slot: the entry that holds its metadata. The slot's checksum is not verified.
 struct Packed {
   std::string path;  // of the pack
   uint32_t index = 0;

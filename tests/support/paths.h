@@ -1,5 +1,5 @@
-// Where the sources and the build are. Only paths.cc is compiled with them, so that ccache finds the other objects from
-// any checkout.
+// Returns the source and build directories. Only paths.cc is compiled with these paths, so that ccache can reuse all
+// other object files across checkouts.
 #pragma once
 
 #include <string>

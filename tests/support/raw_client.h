@@ -1,4 +1,4 @@
-// Raw: sends requests that no engine would.
+// Raw: a test client that sends arbitrary requests, including ones that the real client never would.
 #pragma once
 
 #include <future>
@@ -9,7 +9,8 @@
 
 namespace shoal::test {
 
-// A connection without a client behind it: says what it likes. Its session is the one that it has opened.
+// A connection to a server, on which a test sends hand-made requests. Ask fills in `session`, which OpenSession sets,
+// for requests that name no session. Lease recalls are acknowledged at once.
 class Raw {
  public:
   Raw(const Address& to, const ClusterKey& key) : loop_("raw") {
@@ -35,23 +36,26 @@ class Raw {
     if (!connection) return Fail(connection.error());
     return RunOn(loop_, CallTyped<Response>(*connection, method, request, std::move(payload), 10s));
   }
-  // For a request whose type is not known here. It must name the session itself.
+  // Sends a request of any message type, and parses the answer into `response`. Unlike Ask, it doesn't fill in the
+  // session, so the request must name one itself.
   Status AskAny(pb::Method method, const google::protobuf::MessageLite& request,
                 google::protobuf::MessageLite* response) {
     TRY_ASSIGN(const auto connection, Connect());
     TRY_ASSIGN(const auto answer,
                RunOn(loop_, CallTyped<pb::ReleaseResponse>(connection, method, request, Payload(), 10s)));
-    CHECK(response->ParseFromString(answer.message.SerializeAsString()));  // as unknown fields
+    // The placeholder type has kept the answer as unknown fields.
+    CHECK(response->ParseFromString(answer.message.SerializeAsString()));
     return {};
   }
-  // The second is sent behind the first, before that has an answer. How both ended.
+  // Sends `first` and then `second`, without waiting for an answer in between. Returns the error codes of both.
   std::pair<ErrorCode, ErrorCode> AskBoth(pb::Method method, const google::protobuf::MessageLite& first,
                                           pb::Method next, const google::protobuf::MessageLite& second) {
     auto connection = Connect();
     if (!connection) return {connection.error().code, connection.error().code};
     return RunOn(loop_, SendBoth(*connection, method, &first, next, &second));
   }
-  // Sends it just before the answer to the next recall. The result must be fetched once that has come.
+  // Sends `request` when the next lease recall arrives, just before acknowledging the recall. Call get() on the result
+  // only after that recall has arrived.
   template <typename Response>
   std::future<Response> AskAtNextRecall(pb::Method method, const google::protobuf::MessageLite& request) {
     const auto connection = Connect().value();
@@ -60,7 +64,8 @@ class Raw {
     });
     return std::async(std::launch::deferred, [this] { return RunOn(loop_, AwaitCrossing<Response>()); });
   }
-  // What it says when it comes back: the locks it had, each of owner 1 on the first byte.
+  // Returns the request that opens this client's session, or resumes it if there is one. For each inode in `locked`, it
+  // reclaims an exclusive lock of owner 1 on the first byte.
   pb::OpenSessionRequest Resumption(const std::vector<InodeId>& locked = {}) const {
     pb::OpenSessionRequest request;
     request.set_client_uuid(std::to_string(reinterpret_cast<uintptr_t>(this)));
@@ -74,7 +79,7 @@ class Raw {
     }
     return request;
   }
-  // Resumes the one it has.
+  // Opens a session, or resumes the current one if there is one, and stores its id in `session`.
   void OpenSession() {
     const pb::OpenSessionRequest request = Resumption();
     auto opened = Ask<pb::OpenSessionResponse>(pb::OPEN_SESSION, request);
@@ -84,7 +89,8 @@ class Raw {
 
  private:
   Result<std::shared_ptr<Connection>> Connect() {
-    loop_.Sync([] {});  // it looks at its socket first: the server may have been restarted while its thread slept
+    // Let the event loop poll its socket first, so that it notices if the server was restarted while the loop slept.
+    loop_.Sync([] {});
     return RunOn(loop_, channel_->Get(5s));
   }
   template <typename Response>

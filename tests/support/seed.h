@@ -8,7 +8,7 @@
 
 namespace shoal::test {
 
-// $SHOAL_SEED, or a random one. Printed, so that a failure can be repeated.
+// Returns $SHOAL_SEED, or else a random seed. Prints it, so that a failure can be repeated.
 inline uint64_t TestSeed() {
   const char* given = std::getenv("SHOAL_SEED");
   const uint64_t seed = given != nullptr ? std::strtoull(given, nullptr, 0) : std::random_device()();

@@ -14,7 +14,7 @@
 namespace shoal::test {
 
 // A new directory below $SHOAL_TEST_DIR (default /tmp). The destructor deletes it, unless the test has failed: then it
-// prints the path. One thread.
+// prints the path. Not thread-safe.
 class TempDir {
  public:
   TempDir() {
@@ -22,7 +22,7 @@ class TempDir {
     path_ = std::string(base && *base ? base : "/tmp") + "/shoal-test-XXXXXX";
     if (!mkdtemp(path_.data())) {
       std::fprintf(stderr, "cannot create %s: %s\n", path_.c_str(), std::strerror(errno));
-      std::abort();  // without it, a test would write to wherever the path leads
+      std::abort();  // going on without the directory could make the test write to an unintended place
     }
   }
   ~TempDir() {

@@ -115,7 +115,8 @@ REPLACE(int, pause) {
   return replaced_nanosleep(&time, nullptr);
 }
 
-// Shoal's threads spin for a time before they sleep. One yield uses that time up, mostly without the cost of a switch.
+// Shoal's threads call sched_yield in a loop for up to 60 us before they sleep. Advance the simulated time far
+// enough to end such a loop after one call, and save the cost of a thread switch in 15 of 16 calls.
 REPLACE(int, sched_yield) {
   world->now += kYieldTakes;
   if (world->scheduling.OneIn(16)) Reschedule();

@@ -1,4 +1,5 @@
-// The machines' clocks. All threads of a process read those of the machine on which it was started.
+// The clocks of the simulated machines. All threads of a process read the clocks of the machine on which the process
+// started.
 #pragma once
 
 #include <ctime>
@@ -8,7 +9,8 @@
 namespace shoal::sim {
 
 Time ReadClock(const Machine& machine, clockid_t clock);
-// The true time at which the caller's clock will have advanced so far, or will show this.
+// These return the simulation's true time (world->now) at which the calling process's clock will have advanced by
+// `duration`, or will show `time`. They allow for that clock's drift.
 Time DeadlineAfter(Time duration);
 Time DeadlineAt(clockid_t clock, const timespec& time);
 inline Time DeadlineAfterMs(int ms) { return ms < 0 ? kNever : DeadlineAfter(ms * kMillisecond); }

@@ -1,4 +1,4 @@
-// The functions that world.py calls, and documents.
+// The functions through which a scenario controls the simulation. world.py calls them with ctypes, and documents them.
 #include <fcntl.h>
 
 #include <utility>
@@ -56,7 +56,8 @@ int64_t sim_reaches(int64_t source, int64_t target, int64_t port) {
   return Route(source, target, port) == Verdict::kPass;
 }
 
-// A negative value leaves its property as it is.
+// Sets the faults of the network link from machine `source` to machine `target`. A negative argument leaves that
+// property unchanged.
 void sim_set_link(int64_t source, int64_t target, int64_t cut, Time delay, int64_t largest, int64_t rate,
                   int64_t stall_after) {
   Link& link = world->links[source][target];

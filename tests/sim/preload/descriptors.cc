@@ -16,7 +16,7 @@
 namespace shoal::sim {
 namespace {
 
-Descriptor table[65536];  // supervisor.py sets the limit
+Descriptor table[65536];  // indexed by descriptor; supervisor.py caps RLIMIT_NOFILE at this size
 unsigned table_size;
 
 bool IsKnown(int fd) { return static_cast<unsigned>(fd) < table_size && table[fd].known; }

@@ -30,7 +30,8 @@ File FileAt(int directory, const char* path, int flags) {
   return Kernel(SYS_newfstatat, directory, path, &status, flags) == 0 ? FileOf(status) : File{};
 }
 
-// Each tmpfs numbers its files from 1 and never reuses a number.
+// Returns the simulated attributes of a file. Each tmpfs numbers its inodes from 1 and never reuses a number, so the
+// number can index an array.
 Inode& InodeOf(File file) {
   if (file.inode >= kInodes) GiveUp("more than %zu files were created on a disk, or Linux is older than 5.9", kInodes);
   Inode& inode = world->inodes[world->disks.IndexOf(*file.disk)][file.inode];

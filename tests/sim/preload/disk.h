@@ -1,5 +1,5 @@
-// Disks: their faults and file times, and the journal from which power_cut.py undoes what was not synced.
-// Every function accepts files outside the simulation's file systems, and ignores them.
+// Simulated disks: their faults, their file times, and the journal from which power_cut.py undoes unsynced changes.
+// Touch, Access and the Record functions do nothing for a file outside the simulation's file systems.
 #pragma once
 
 #include <sys/stat.h>
@@ -8,24 +8,29 @@
 
 namespace shoal::sim {
 
-inline constexpr int kIgnore = -1;  // as world.IGNORE
+// In place of an errno: the write or sync does nothing, and reports success (IGNORE in world.py).
+inline constexpr int kIgnore = -1;
 
 Disk& AddDisk(const char* path);
 File FileOf(const struct stat& status);
-// `inode` is 0 if there is no such file.
+// Looks up `path` as fstatat does. The result's `inode` is 0 if there is no such file.
 File FileAt(int directory, const char* path, int flags);
 Inode& InodeOf(File file);
-// Sets the time of the last change, and with `modified` that of the content.
+// Sets the file's simulated ctime to the current time, and also its mtime if `modified`.
 void Touch(File file, bool modified);
 
-// False for the scenario's own calls, which take no time and never fail.
+// Returns whether disk delays and faults apply to the calling thread's access to `file`. They apply neither to disk 0
+// (the simulation's root directory) nor to threads on kControl, the machine of the test scenario itself.
 inline bool IsExposed(File file) { return file.disk && file.disk != world->disks.begin() && self->machine != kControl; }
-// Whether such a call can fail or hang on some disk. If not, its path need not be looked up.
+// Returns whether any disk is set to fail or hang calls of these kinds (a mask of DiskCall). If none is, the caller can
+// skip looking up which disk its path is on.
 bool AnyDiskFault(int calls);
-// Spends the time of a call of these kinds. Returns the error to inject, or 0.
+// Simulates the delay or hang of a call of these kinds (a mask of DiskCall) on `file`. Returns the errno to inject,
+// kIgnore, or 0.
 int Access(File file, int calls);
 
-// Notes how far a log file has grown, for the merged log.
+// If `fd` is a log file, records its size at the current simulated time. supervisor.py uses these records to merge all
+// logs in time order.
 void MarkLog(int fd);
 
 // A name in a directory.
@@ -36,13 +41,16 @@ struct Place {
   char name[256] = {};
 };
 
-// Call these before the change.
-void RecordWrite(int fd, File file, int64_t offset, int64_t size);  // offset -1: where write(2) would
+// These save in the disk's undo journal what a write, a truncation or hole punch, or a removal is about to destroy.
+// Call them before the change. An `offset` of -1 for RecordWrite means the position that write(2) would use.
+void RecordWrite(int fd, File file, int64_t offset, int64_t size);
 void RecordErasure(int fd, File file, int64_t offset, int64_t end);
 void RecordRemoval(int at, const char* path, File file);
-// Call these after it. A name that appears has no `from`, and one that goes has no `to`.
+// Records a change of names in the disk's undo journal; call it after the change. `from` is empty for a creation, and
+// `to` for a removal. `replaced` is the inode that a rename has replaced, or 0.
 void RecordName(const Place& from, const Place& to, File file, uint64_t replaced);
-// A sync covers the first `records` records. Inode 0: of all files.
+// Records a finished or failed sync, which covers the journal records numbered below `records`. If `file.inode` is 0,
+// it is a sync of the whole disk.
 void RecordSync(File file, uint64_t records, bool failed);
 
 }  // namespace shoal::sim

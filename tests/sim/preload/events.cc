@@ -1,4 +1,4 @@
-// epoll, poll and select, and the descriptors that only carry events.
+// Simulates epoll, poll and select, and eventfd, timerfd and signalfd.
 #include <poll.h>
 #include <signal.h>
 #include <sys/epoll.h>
@@ -25,7 +25,8 @@ uint32_t Ready(const Object& object, uint32_t interest) {
   }
 }
 
-// The link of the member's epoll list that points at `target`.
+// Returns the pointer to `target` in the ready list of the epoll instance that watches `member`. For a null `target`,
+// that is the end of the list.
 Object*& LinkTo(const Object& member, const Object* target) {
   Object** link = &member.epoll->next_ready;
   while (*link != target) link = &(*link)->next_ready;
@@ -175,7 +176,8 @@ REPLACE(int, epoll_ctl, int epoll_fd, int operation, int fd, epoll_event* event)
 REPLACE(int, epoll_wait, int fd, epoll_event* events, int most, int ms) {
   Object* epoll = ObjectOf(fd);
   if (!epoll) return Fail(EBADF);
-  if (world->scheduling.OneIn(256)) Reschedule();  // a loop that is never idle must not keep the turn
+  // Let other threads run now and then. Otherwise an event loop that always has work would starve them.
+  if (world->scheduling.OneIn(256)) Reschedule();
   for (const Time deadline = DeadlineAfterMs(ms);;) {
     const int count = Collect(*epoll, events, most);
     if (count > 0 || ms == 0 || world->now >= deadline) return count;

@@ -1,4 +1,5 @@
-// Reading, writing and syncing. Files and pipes are real, but no call waits in the kernel.
+// Replaces libc's calls that read, write and sync. Files and pipes are real, but a call that must wait does so in the
+// simulator's scheduler instead of the kernel.
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/file.h>
@@ -42,7 +43,7 @@ bool NeedsBlock(int fd, int64_t offset, int64_t size) {
   return (hole + kBlock - 1) / kBlock * kBlock < offset + size;
 }
 
-// Offset -1: at the descriptor's position.
+// Writes to a file, subject to its simulated disk's faults. An `offset` of -1 means the descriptor's position.
 ssize_t WriteFile(int fd, const void* bytes, size_t size, int64_t offset) {
   if (const File file = Describe(fd).file; file.disk) {
     const bool grows = (file.disk->failing | file.disk->hanging) & kGrow && NeedsBlock(fd, offset, size);
@@ -58,7 +59,7 @@ ssize_t WriteFile(int fd, const void* bytes, size_t size, int64_t offset) {
   return offset < 0 ? Kernel(SYS_write, fd, bytes, size) : Kernel(SYS_pwrite64, fd, bytes, size, offset);
 }
 
-// What is written while a sync is under way is not covered by it.
+// Simulates a sync. It doesn't cover what is written while it runs, so note the journal's length before Access waits.
 int Sync(File file) {
   if (!file.disk) return 0;
   const uint64_t records = file.disk->records;
@@ -81,7 +82,7 @@ REPLACE(ssize_t, read, int fd, void* into, size_t size) {
 }
 ALIAS(__read_chk, read);
 
-// A short read is allowed.
+// Reads only into the first non-empty buffer, since readv may return less than was asked for.
 REPLACE(ssize_t, readv, int fd, const iovec* pieces, int count) {
   for (const iovec& piece : std::span(pieces, count))
     if (piece.iov_len) return replaced_read(fd, piece.iov_base, piece.iov_len);
@@ -140,13 +141,13 @@ REPLACE(ssize_t, pwrite, int fd, const void* bytes, size_t size, off_t offset) {
 }
 ALIAS(pwrite64, pwrite);
 
-// It may write less than it is given (pwritev(2)), so the first piece is enough.
+// Writes only the first buffer, since pwritev(2) may write less than it is given.
 REPLACE(ssize_t, pwritev, int fd, const iovec* pieces, int count, off_t offset) {
   return count < 1 ? 0 : replaced_pwrite(fd, pieces->iov_base, pieces->iov_len, offset);
 }
 ALIAS(pwritev64, pwritev);
 
-// Their callers fall back to read and write.
+// copy_file_range and sendfile always fail, so that their callers fall back to read and write, which are simulated.
 REPLACE(ssize_t, copy_file_range) { return Fail(ENOSYS); }
 ALIAS(sendfile, copy_file_range);
 ALIAS(sendfile64, copy_file_range);
@@ -181,7 +182,8 @@ REPLACE(int, flock, int fd, int operation) {
   }
 }
 
-// stdio writes without calling write, and would wait in the kernel at a full pipe. So pipes are as large as allowed.
+// stdio bypasses this library's write, so on a full pipe it would block in the kernel and stall the simulation. To
+// avoid that, enlarge each pipe to 1 MiB, the default maximum.
 REPLACE(int, pipe2, int* ends, int flags) {
   if (Kernel(SYS_pipe2, ends, flags) != 0) return -1;
   Kernel(SYS_fcntl, ends[0], F_SETPIPE_SZ, 1 << 20);

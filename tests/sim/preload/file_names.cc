@@ -22,7 +22,8 @@ int OpenBootId() {
   return fd;
 }
 
-// `call` makes the name. Another thread may do so first, while this one waits for the disk.
+// Runs `call`, which creates `path`, and records the new name in the disk's journal. Another thread may create the name
+// while this one waits in Access, so check for it again afterwards.
 template <typename Call>
 int Create(int at, const char* path, int calls, Call call) {
   if (EntryAt(at, path).inode) return call();
@@ -38,7 +39,7 @@ char* WithRandomEnd(char* pattern) {
   return pattern;
 }
 
-// Returns the descriptor, or closes it and returns -1.
+// Truncates the file to `size` and returns `fd`. On failure, closes `fd` and returns -1.
 int Truncated(int fd, off_t size) {
   if (fd < 0 || ftruncate(fd, size) == 0) return fd;
   const int error = errno;

@@ -11,7 +11,7 @@
 namespace shoal::sim {
 namespace {
 
-constexpr unsigned kMajor = 240;  // reserved for local use
+constexpr unsigned kMajor = 240;  // the simulated disks' major device number; Linux reserves it for local use
 
 void Disguise(struct stat& status) {
   const File file = FileOf(status);
@@ -23,7 +23,8 @@ void Disguise(struct stat& status) {
   status.st_ctim = ToTimespec(inode.changed);
 }
 
-// For struct statfs and struct statvfs.
+// Adjusts the result of a statfs or statvfs call to the simulated disk: its type, and no free blocks or inodes while it
+// injects ENOSPC. `Space` is struct statfs or struct statvfs.
 template <typename Space>
 int DisguiseSpace(int result, File file, Space& space) {
   if (result != 0 || !file.disk) return result;

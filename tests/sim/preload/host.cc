@@ -41,7 +41,8 @@ REPLACE(int, getentropy, char* into, size_t size) {
   return 0;
 }
 
-// OpenSSL's generator mixes in addresses on the heap, which in Python depend on the host's files.
+// Replaces OpenSSL's random generator. It mixes in heap addresses, which in Python depend on the host's files, so runs
+// would not repeat.
 REPLACE(int, RAND_bytes, char* into, int size) {
   replaced_getrandom(into, size, 0);
   return 1;
@@ -49,7 +50,7 @@ REPLACE(int, RAND_bytes, char* into, int size) {
 
 REPLACE(uint32_t, arc4random) { return world->entropy.Next(); }
 
-// std::random_device's _M_init, _M_fini and _M_getval, which would ask the processor.
+// Replaces std::random_device's _M_init, _M_fini and _M_getval, which would take random numbers from the CPU.
 REPLACE(void, _ZNSt13random_device7_M_initERKNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEE) {}
 REPLACE(void, _ZNSt13random_device7_M_finiEv) {}
 ALIAS(_ZNSt13random_device9_M_getvalEv, arc4random);
@@ -77,11 +78,12 @@ REPLACE(int, getrusage, int, rusage* usage) {
 
 REPLACE(int, get_nprocs) { return 2; }
 
-// A thread with a low real priority would hold up all others.
+// Ignores changes of priority. Only one thread runs at a time, so a thread with a low real priority would hold up the
+// whole simulation.
 REPLACE(int, setpriority, int, id_t, int) { return 0; }
 
-// On x86-64 and arm64, integers are passed alike to fixed and variable parameters. open, fcntl and ioctl rely on it
-// too.
+// syscall is variadic in libc, but has fixed parameters here. That works because x86-64 and arm64 pass integers to both
+// kinds of function alike. The replacements of open, fcntl and ioctl rely on this too.
 REPLACE(long, syscall, long number, long a, long b, long c, long d, long e, long f) {
   switch (number) {
     case SYS_futex: return Futex(reinterpret_cast<int*>(a), b, c, reinterpret_cast<timespec*>(d));

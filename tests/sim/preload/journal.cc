@@ -1,4 +1,5 @@
-// Writes each disk's undo journal. power_cut.py reads it, and describes the records.
+// Writes each simulated disk's undo journal, from which power_cut.py takes back unsynced changes. The class Unsynced
+// there shows what the fields of each record mean.
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -13,7 +14,8 @@ enum Kind : uint64_t { kOverwritten, kSynced, kSyncFailed, kRenamed, kRemoved, k
 
 bool HasJournal(File file) { return file.disk && file.disk != world->disks.begin() && !file.disk->rewriting; }
 
-// Returns the room for the payload.
+// Appends a record to the journal of the file's disk. Returns the address at which the caller must store its `payload`
+// bytes.
 char* Append(File file, Kind kind, uint64_t a, uint64_t b, uint64_t c, uint64_t payload) {
   Disk& disk = *file.disk;
   const uint64_t header[] = {kind, disk.records++, file.inode, a, b, c, payload};
@@ -24,7 +26,8 @@ char* Append(File file, Kind kind, uint64_t a, uint64_t b, uint64_t c, uint64_t 
   return at + sizeof header;
 }
 
-// A second descriptor, since the caller's may be write-only and its position must stay.
+// Opens the same file again for reading, since the caller's descriptor may be write-only and its position must not
+// move.
 int Reopen(int fd) {
   char path[32];
   snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
@@ -37,7 +40,7 @@ int64_t FileSize(int fd) {
   return status.st_size;
 }
 
-// Records what is no hole in the range, and closes the reader.
+// Copies the file's data between `at` and `end` into journal records, skipping holes. Closes the descriptor `reader`.
 void SaveExtents(int reader, File file, Kind kind, int64_t at, int64_t end) {
   const int64_t file_size = FileSize(reader);
   while ((at = Kernel(SYS_lseek, reader, at, SEEK_DATA)) >= 0 && at < end) {

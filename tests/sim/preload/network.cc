@@ -8,7 +8,8 @@
 namespace shoal::sim {
 namespace {
 
-// Linux's defaults.
+// Linux's defaults for TCP's retransmission intervals, its connect and retransmission timeouts, and its number of
+// keep-alive probes.
 constexpr Time kFirstRetry = 200 * kMillisecond, kLongestRetry = 120 * kSecond;
 constexpr Time kConnectLimit = 127 * kSecond, kRetryLimit = 924 * kSecond;
 constexpr int kProbes = 9;
@@ -29,7 +30,8 @@ Time Latency(int source, int target) {
   return 50 * kMicrosecond + world->network.Below(spread) + LinkBetween(source, target).delay;
 }
 
-// Each end reads from the other's ring, so both are freed together.
+// Frees both ends of a connection once both are closed and dead. Neither can be freed alone, since each reads from the
+// other's send buffer.
 void FreeIfDone(Object& object) {
   const auto done = [](const Object& end) { return !end.owner && end.socket.state == Socket::kDead; };
   Object* peer = object.socket.peer;
@@ -96,8 +98,8 @@ void Probe(Object& object) {
   world->now >= s.last_heard + limit ? Abort(object, ETIMEDOUT) : Arm(object.timer, world->now + s.probe_every);
 }
 
-// Hands the peer the segments that are due, up to one that is too large for the link or the window.
-// Returns how many have arrived whole.
+// Delivers to the peer the segments whose arrival time has come, stopping at one that exceeds the link's largest packet
+// or the receive window. Returns how many segments have arrived completely.
 int Deliver(Socket& s) {
   const Link link = s.local ? Link{} : LinkBetween(s.machine, s.peer_machine);
   const uint64_t largest = link.largest_packet, stall_after = link.stall_after;
@@ -184,7 +186,8 @@ void Transmit(Object& object) {
   if (s.in_flight == 0) return object.owner ? ArmProbe(object) : Abort(object, 0);
   if (s.segments[0].due > world->now) return Arm(object.timer, s.segments[0].due);
   if (object.owner || !s.abortive) return Retry(object, kFirstRetry, kRetryLimit);
-  if (verdict == Verdict::kPass) OnReset(*s.peer);  // a reset needs no window, and is sent only once
+  // The socket was closed with a reset. That needs no room in the receive window, and is never retransmitted.
+  if (verdict == Verdict::kPass) OnReset(*s.peer);
   Abort(object, 0);
 }
 

@@ -8,21 +8,25 @@
 
 namespace shoal::sim {
 
-inline constexpr uint64_t kWindow = kRingBytes / 2;  // what a receiver takes without reading
+// TCP's receive window: the most delivered bytes that can wait unread.
+inline constexpr uint64_t kWindow = kRingBytes / 2;
 
 inline uint32_t AddressOf(int machine) { return (10 << 24) + 1 + machine; }
 inline bool IsLoopback(uint32_t address) { return address >> 24 == 127; }
-// The fate of a small packet. Machine -1 is an address that nobody has.
+// Returns whether a small packet from machine `source` to `port` on machine `target` passes, is dropped or is refused.
+// Machine -1 stands for an address that no machine has.
 Verdict Route(int source, int target, uint32_t port);
 
 void BeginConnect(Object& object);
-// Sends what was written since the last call, and the end of the stream if `fin_sent`.
+// Queues the bytes written to the socket since the last call as one segment, followed by the end of the stream if the
+// socket's `fin_sent` is set.
 void Push(Object& object);
 void Transmit(Object& object);
 void OnWindowOpened(Object& sender);
-// Call after the keep-alive settings have changed.
+// Sets the timer of an idle connection for its next keep-alive probe. Call this whenever the keep-alive settings
+// change.
 void ArmProbe(Object& object);
-// Ends this side of a connection without telling the other.
+// Ends this side of a connection with the errno `error`, without sending anything to the peer.
 void Abort(Object& object, int error);
 void CloseSocket(Object& object);
 
@@ -34,7 +38,7 @@ inline uint64_t Room(const Socket& socket) {
 }
 inline bool GotFin(const Socket& socket) { return socket.peer && socket.peer->socket.fin_delivered; }
 
-// As poll, sendmsg and recvmsg.
+// These implement poll, sendmsg and recvmsg for a simulated socket.
 uint32_t SocketEvents(const Socket& socket);
 ssize_t Send(Object& object, std::span<const iovec> pieces, int flags);
 ssize_t Receive(Object& object, std::span<const iovec> pieces, int flags);

@@ -15,16 +15,20 @@
 namespace shoal::sim {
 namespace {
 
-constexpr long kPidfdOpen = 434;  // older headers lack it
+constexpr long kPidfdOpen = 434;  // number of the pidfd_open system call; older headers lack it
 
-// The scenario keeps the turn when it ends, which ends the history.
+// Takes the exiting process out of the simulation, and lets the next thread run. If it is the first process (the test
+// scenario), no other thread is allowed to run again, which ends the simulation.
 void Leave(int status) {
-  if (IsVforkChild()) {  // its exec has failed, and its parent waits for it as for a program that never arrives
+  if (IsVforkChild()) {
+    // The child's exec has failed. Announce it as a starting process, so that its parent waits in AwaitNewcomer until
+    // it has really exited.
     AnnounceChild();
     world->newcomer->process->pid = Kernel(SYS_getpid);
     return;
   }
-  for (const int fd : {1, 2}) MarkLog(fd);  // stdio writes without calling write
+  // Output through stdio bypasses this library's write, so note here how far the logs have grown.
+  for (const int fd : {1, 2}) MarkLog(fd);
   Note("exit", self->process->pid, status);
   if (self->process == world->processes.begin()) return;
   Bury(*self->process);

@@ -1,4 +1,5 @@
-// fork, exec and posix_spawn. The parent announces a newcomer, which takes that slot when it has loaded the library.
+// Simulates fork, exec and posix_spawn. The parent reserves a process slot and a thread slot for the child (the
+// "newcomer"), and waits until the child has loaded this library and claimed them.
 #include <linux/futex.h>
 #include <pthread.h>
 #include <spawn.h>
@@ -20,7 +21,7 @@ char preload_setting[PATH_MAX];
 
 bool IsPreloadSetting(const char* setting) { return strncmp(setting, "LD_PRELOAD=", 11) == 0; }
 
-// A copy that loads this library, whatever the caller has left out.
+// A copy of an environment in which LD_PRELOAD names this library, even if the caller has changed or removed it.
 struct Environment {
   explicit Environment(Words given) {
     for (size_t size = 1; given && *given; ++given) {
@@ -53,7 +54,8 @@ void ArriveAfterFork() {
   ForgetDescriptors();
 }
 
-// The library is linked with -z initfirst, so this runs before any other constructor, even libc's.
+// Makes this process part of the simulation. The library is linked with -z initfirst, so this runs before any other
+// constructor, even libc's.
 [[gnu::constructor]] void Join(int, char**, char** environment) {
   original_syscall = reinterpret_cast<decltype(original_syscall)>(dlsym(RTLD_NEXT, "syscall"));
   const bool first = MapWorld();
@@ -105,7 +107,8 @@ void AwaitNewcomer() {
   while (__atomic_load_n(&world->newcomer_pending, __ATOMIC_ACQUIRE)) {
     const timespec limit = ToTimespec(100 * kMillisecond);
     if (Kernel(SYS_futex, &world->newcomer_pending, FUTEX_WAIT, 1, &limit) == 0) continue;
-    // A static program, or one that lacks a library, ends without ever arriving.
+    // A statically linked program, or one that misses a shared library, exits without ever loading this library. Stop
+    // waiting if the child has exited.
     if (const pid_t pid = world->newcomer->process->pid; pid && AwaitExit(pid, 0)) CancelNewcomer();
   }
 }

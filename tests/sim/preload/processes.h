@@ -5,32 +5,37 @@
 
 namespace shoal::sim {
 
-// Null if it has ended.
+// Returns the simulated process with this id, or null if there is none or it has ended.
 Process* FindProcess(pid_t pid);
-// Returns when the process is gone, with its file locks.
+// Sends the process a real SIGKILL. Returns once it has exited, and so has released its file locks.
 void Kill(Process& process);
-// Removes the threads and objects of a process, and frees its slot.
+// Removes a process from the simulation: removes its threads, closes its simulated descriptors and frees its slot.
 void Bury(Process& process);
-// The same for all but the calling thread and the slot, as exec does.
+// Closes the process's simulated descriptors and removes its threads, except the calling one, as an exec does. The
+// process keeps its slot.
 void Strip(Process& process);
 
-// True in a child of vfork, which must leave its parent's memory alone.
+// Returns true in a child of vfork. Such a child shares its parent's memory, and must not change the parent's state
+// there.
 inline bool IsVforkChild() { return Kernel(SYS_getpid) != self->process->pid; }
 
-// Makes slots for a new process, whose first thread is then `world->newcomer`.
+// Reserves a process slot and a thread slot for a child that is about to start. `world->newcomer` then points to that
+// thread.
 void AnnounceChild();
-// Starting and ending take real time. These wait for it, so that no other thread sees a half-done state.
+// These wait in real time: for a starting process to load this library, for an exiting process or thread to be gone,
+// and for process `pid` to exit. No other thread runs meanwhile, so none sees a half-started or half-ended process.
 void AwaitNewcomer();
 void AwaitLeaver();
 bool AwaitExit(pid_t pid, Time real_limit);
 void SleepInKernel(Time real_duration);
 
-// Makes sure that the turn is passed on when this process exits or crashes.
+// Installs exit and signal handlers that let the next simulated thread run when this process exits or crashes.
 void WatchOwnExit();
-// Acts on pending signals that no signalfd takes. Returns whether a handler ran.
+// Delivers this process's pending simulated signals, except those that a signalfd will read. Acts only on the main
+// thread. Returns whether a handler ran.
 bool DeliverSignals();
 
-// Once in each program.
+// Prepares the simulation of threads. Call this once when a program starts.
 void SetUpThreads();
 
 }  // namespace shoal::sim

@@ -48,7 +48,8 @@ void CheckTime() {
   while (__atomic_load_n(&world->stopped, __ATOMIC_ACQUIRE)) SleepInKernel(100 * kMillisecond);
 }
 
-// False if a fault keeps the thread from running now. It is then set aside.
+// Marks the thread as running and returns true, unless a fault holds it back. A thread of a process stopped by SIGSTOP
+// then waits for SIGCONT, and a stalled or suspended one for its timer.
 bool Admit(Thread& thread) {
   const Time earliest = std::max(thread.not_before, MachineAt(thread.machine).suspended_until);
   thread.state = thread.process->frozen ? Thread::kFrozen : earliest > world->now ? Thread::kDelayed : Thread::kRunning;
@@ -80,7 +81,7 @@ void GiveTurn(Thread& thread) {
   Kernel(SYS_futex, &thread.turn, FUTEX_WAKE, 1);
 }
 
-// Returns whether a signal handler ran.
+// Lets the next thread run, and blocks until this one is picked again. Returns whether a signal handler ran then.
 bool Switch() {
   const int error = errno;
   if (Thread& next = PickNext(); &next != self) {

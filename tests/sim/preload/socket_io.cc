@@ -1,4 +1,5 @@
-// Sending and receiving. A stream's bytes stay in the sender's ring until the receiver has read them.
+// Sending and receiving on simulated sockets. Sent bytes stay in the sender's ring buffer until the receiver has read
+// them.
 #include <poll.h>
 #include <sys/socket.h>
 
@@ -17,7 +18,8 @@ size_t SizeOf(std::span<const iovec> pieces) {
   return size;
 }
 
-// Calls copy(ring, memory, length) for `size` bytes, from `position` in the stream and from `skip` in the pieces.
+// Calls copy(ring, memory, length) for each contiguous part of `size` bytes. They start at the stream position
+// `position` in the sender's ring buffer, and `skip` bytes into the iovecs `pieces`.
 template <typename Copy>
 void ForEachRun(Object& sender, uint64_t position, std::span<const iovec> pieces, size_t skip, size_t size, Copy copy) {
   char* ring = world->rings[world->objects.IndexOf(sender)];
@@ -41,7 +43,8 @@ bool IsHungUp(const Socket& s) {
 
 void Append(Object& object, std::span<const iovec> pieces, size_t skip, size_t size) {
   Socket& s = object.socket;
-  if (s.consumed == s.written) s.ring_start = s.written;  // so that most of the ring is never touched
+  // If the ring buffer is empty, start again at its beginning, so that most of its pages are never allocated.
+  if (s.consumed == s.written) s.ring_start = s.written;
   ForEachRun(object, s.written, pieces, skip, size, [](char* ring, const char* memory, size_t length) {
     memcpy(ring, memory, length);
     Note("send", length, HashOf(memory, length));
@@ -74,7 +77,8 @@ ssize_t Send(Object& object, std::span<const iovec> pieces, int flags) {
   size_t size = SizeOf(pieces), sent = 0;
   if (!s.local && (object.nonblocking || flags & MSG_DONTWAIT) && world->network.OneIn(world->short_transfers)) {
     size -= world->network.Below(size);
-    Notify(object, POLLOUT);  // the caller takes the buffer for full, and waits for this edge
+    // After a short send, the caller assumes a full buffer and waits for an edge-triggered EPOLLOUT, so signal one.
+    Notify(object, POLLOUT);
   }
   while (sent < size) {
     if (s.state < Socket::kConnecting || s.fin_sent || IsHungUp(s))

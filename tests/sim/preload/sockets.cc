@@ -22,7 +22,8 @@ Object& AddSocket(int family) {
   return object;
 }
 
-// As if every socket had SO_REUSEADDR: connections don't occupy their port.
+// Returns whether a listening socket on `machine` occupies `wanted`. Established connections don't occupy their port,
+// as if every socket had SO_REUSEADDR.
 bool IsTaken(int machine, Endpoint wanted) {
   return std::ranges::any_of(world->objects, [&](const Object& object) {
     const Socket& s = object.socket;
@@ -161,7 +162,7 @@ REPLACE(int, getpeername, int fd, sockaddr* address, socklen_t* length) {
   return s.state == Socket::kEstablished ? Export(s, s.remote, address, length) : Fail(ENOTCONN);
 }
 
-// Other options are accepted and have no effect.
+// Simulates SO_LINGER, TCP_USER_TIMEOUT and the keep-alive options. Other options are accepted and have no effect.
 REPLACE(int, setsockopt, int fd, int level, int option, const int* value, socklen_t) {
   Object* object = ObjectOf(fd);
   if (!object) return Fail(ENOTSOCK);

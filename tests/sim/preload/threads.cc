@@ -1,4 +1,5 @@
-// Threads and their locks. A lock's state stays in the caller's object, which glibc still initializes and destroys.
+// Simulates threads and their locks. A lock's state is stored in the program's own pthread object, which glibc still
+// initializes and destroys.
 #include <link.h>
 #include <pthread.h>
 
@@ -12,7 +13,8 @@ namespace shoal::sim {
 namespace {
 
 pthread_key_t exit_key;
-// Python's own locks are no preemption points: a thread that is set aside with the GIL would hold up the scenario.
+// The address range of the Python interpreter's code. Mutex calls from there are never preempted, because a thread that
+// is suspended while it holds the GIL would hold up the whole test scenario.
 uintptr_t interpreter_start, interpreter_size;
 
 int FindInterpreter(dl_phdr_info* object, size_t, void* function) {
@@ -25,7 +27,8 @@ int FindInterpreter(dl_phdr_info* object, size_t, void* function) {
   return 0;
 }
 
-// Asks to be called again until the last round of destructors, since the others may take locks.
+// A thread-specific destructor that takes the exiting thread out of the simulation. Other destructors may still take
+// locks, so it sets its key again until the last round of destructors.
 void OnThreadExit(void* value) {
   if (const auto round = reinterpret_cast<uintptr_t>(value); round < PTHREAD_DESTRUCTOR_ITERATIONS) {
     pthread_setspecific(exit_key, reinterpret_cast<void*>(round + 1));
@@ -55,7 +58,7 @@ bool TryLock(pthread_mutex_t* mutex) {
 
 void Lock(pthread_mutex_t* mutex) {
   while (!TryLock(mutex)) {
-    mutex->__data.__lock = 1;  // has waiters
+    mutex->__data.__lock = 1;  // tells Unlock that there are waiters to wake
     Wait(PrivateKey(mutex));
   }
 }
@@ -134,7 +137,7 @@ REPLACE(int, pthread_cond_clockwait, pthread_cond_t* condition, pthread_mutex_t*
 }
 
 REPLACE(int, pthread_cond_timedwait, pthread_cond_t* condition, pthread_mutex_t* mutex, const timespec* time) {
-  const bool monotonic = condition->__data.__wrefs & 2;  // set by pthread_cond_init
+  const bool monotonic = condition->__data.__wrefs & 2;  // glibc's pthread_cond_init sets this bit for CLOCK_MONOTONIC
   return AwaitCondition(condition, mutex, DeadlineAt(monotonic ? CLOCK_MONOTONIC : CLOCK_REALTIME, *time));
 }
 
@@ -148,7 +151,8 @@ REPLACE(int, pthread_cond_broadcast, pthread_cond_t* condition) {
   return 0;
 }
 
-// The first word of a read-write lock counts its readers, or is -1 for a writer.
+// The replacements of the read-write lock calls use the lock's first int: the number of readers, or -1 while a writer
+// holds it.
 REPLACE(int, pthread_rwlock_tryrdlock, int* lock) {
   if (*lock < 0) return EBUSY;
   ++*lock;
@@ -177,7 +181,8 @@ REPLACE(int, pthread_rwlock_unlock, int* lock) {
   return 0;
 }
 
-// A sem_t as sem_init leaves it. One that is shared through fork has the same address in both processes.
+// The layout of a sem_t after glibc's sem_init. A semaphore that is shared through fork has the same address in both
+// processes, so that address can serve as the key to wait on.
 struct Semaphore {
   uint64_t value;
   int shared;

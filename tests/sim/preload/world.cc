@@ -16,7 +16,7 @@
 namespace shoal::sim {
 namespace {
 
-constexpr uintptr_t kAddress = uintptr_t{64} << 30;  // free also where addresses have only 39 bits
+constexpr uintptr_t kAddress = uintptr_t{64} << 30;  // where the shared file is mapped; free even with 39-bit addresses
 
 void SetUp() {
   Random seeds{static_cast<uint64_t>(world->seed)};

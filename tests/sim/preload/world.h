@@ -13,14 +13,16 @@
 
 namespace shoal::sim {
 
-using Time = int64_t;  // nanoseconds; as an instant, true time since the start
+// A duration or an instant, in nanoseconds. Instants count from the simulation's start, whatever any machine's clock
+// shows.
+using Time = int64_t;
 inline constexpr Time kMicrosecond = 1000, kMillisecond = 1000 * kMicrosecond, kSecond = 1000 * kMillisecond;
 inline constexpr Time kNever = INT64_MAX / 2;
 inline constexpr int kMachines = 64, kDisks = 128, kProcesses = 512, kThreads = 4096, kObjects = 4096;
-inline constexpr int kControl = 0;  // the scenario's machine
+inline constexpr int kControl = 0;  // the number of the machine on which the test scenario starts
 inline constexpr size_t kRingBytes = 1 << 20, kJournalBytes = 1 << 30, kInodes = 1 << 20;
 
-// Ends the simulation with this as launch.Run.problem.
+// Ends the whole simulation. The formatted message is reported as `Run.problem` in launch.py.
 [[noreturn, gnu::format(printf, 1, 2)]] void GiveUp(const char* format, ...);
 
 // A stream of random numbers (SplitMix64).
@@ -36,7 +38,7 @@ struct Random {
   bool OneIn(int64_t n) { return n > 0 && Below(n) == 0; }
 };
 
-// Slots for a type with a member `used`. Clearing that member frees the slot.
+// A fixed-size pool of slots. T must have a member `used`; clearing that member frees the slot.
 template <typename T, int kSize>
 struct Table {
   int size;
@@ -52,7 +54,7 @@ struct Table {
   }
 };
 
-// A simulated host. Its CLOCK_BOOTTIME read `uptime` at the true time `since`.
+// A simulated host. `uptime` is what its CLOCK_BOOTTIME showed at the simulation time `since`.
 struct Machine {
   bool used, off;
   char name[64];
@@ -62,7 +64,7 @@ struct Machine {
   uint32_t ports_taken;
 };
 
-// A real process that takes part.
+// A real process that takes part in the simulation.
 struct Process {
   bool used, frozen;
   pid_t pid;
@@ -73,10 +75,10 @@ struct Process {
 struct Thread;
 struct Object;
 
-// An entry of the event queue, for either a thread or an object.
+// An entry of the event queue. When it is due, it wakes `thread` or fires `object`; only one of them is set.
 struct Timer {
   Time due;
-  int position;  // in the heap; 0: not armed
+  int position;  // index in the heap World::timers; 0 if the timer is not armed
   Thread* thread;
   Object* object;
 };
@@ -86,10 +88,10 @@ struct Thread {
   enum State { kRunning, kRunnable, kWaiting, kDelayed, kFrozen };
   bool used, timed_out;
   State state;
-  int turn, machine, holds;  // while `holds` is positive, it is not preempted
+  int turn, machine, holds;  // while `holds` is positive, the thread is not preempted
   pid_t tid;
   Process* process;
-  uint64_t key;  // what it waits for
+  uint64_t key;  // what the thread waits for while it is kWaiting; see Key in scheduler.h
   Thread* next_waiter;
   Timer timer;
   Time not_before;
@@ -103,7 +105,8 @@ struct Endpoint {
   uint32_t host, port;
 };
 
-// One end of a connection, with the stream that it sends. Positions count that stream's bytes.
+// One end of a connection, with the state of the byte stream that it sends. `written`, `delivered`, `acknowledged` and
+// `consumed` count the bytes of that stream.
 struct Socket {
   enum State { kFresh, kListening, kConnecting, kEstablished, kDead };
   struct Segment {
@@ -130,23 +133,25 @@ struct Object {
   int references;
   Process* owner;  // null once it is closed
   Timer timer;
-  uint64_t value;  // a counter, or a signalfd's mask
+  uint64_t value;  // the counter of an eventfd or timerfd, or the signal mask of a signalfd
   clockid_t clock;
-  Object *epoll, *next_ready;  // an epoll object heads the list of its members that may be ready
+  // `epoll` is the epoll instance that watches this object. `next_ready` links the list of watched objects that may be
+  // ready; in the epoll instance itself, it is the head of that list.
+  Object *epoll, *next_ready;
   uint32_t interest;
   uint64_t user_data;
   Socket socket;
 };
 
-// One direction between two machines. Zero is healthy.
+// The network faults in one direction between two machines. A field that is 0 means no such fault.
 struct Link {
   int64_t cut, delay, largest_packet, bytes_per_second, stall_after;
 };
 
-// The fate of a packet, as world.Port.
+// What happens to a packet. The values match the class Port in world.py.
 enum class Verdict : uint8_t { kPass, kDrop, kRefuse };
 
-// A packet filter's rule.
+// A firewall rule: packets from other machines to `port` on `machine` get `verdict`.
 struct PortRule {
   bool used;
   int machine;
@@ -154,7 +159,7 @@ struct PortRule {
   Verdict verdict;
 };
 
-// As world.Calls.
+// Bit flags for the kinds of disk call that a fault can affect. The values match the class Calls in world.py.
 enum DiskCall {
   kOpen = 1,
   kRead = 2,
@@ -167,27 +172,29 @@ enum DiskCall {
   kStat = 256,
 };
 
-// What stat reports in place of the real values. `number` is 0 unless a power cut has brought the file back.
+// What stat reports for a file in place of the real values. `number` is 0, unless a simulated power cut has recreated a
+// removed file: then it is the file's original inode number.
 struct Inode {
   Time modified, changed;
   uint64_t number;
 };
 
-// A private tmpfs. Disk 0 is world.ROOT, which has no faults and no journal.
+// A simulated disk, backed by a private tmpfs. Disk 0 is the simulation's root directory (ROOT in world.py), which has
+// no faults and no undo journal.
 struct Disk {
-  bool used, ext4, rewriting;  // rewriting: by a power cut, which leaves no records and no times
+  bool used, ext4, rewriting;  // rewriting: a power cut or decay is changing files; keep no journal or times
   dev_t device;
   int machine, failing, error, one_in, hanging, cache_hits;
   uint64_t failing_inode, faults_hit, journal_size, records;
   Time delay;
 };
 
-// Says that a log file had this size at this time.
+// Records that the log file `inode` had this size at this simulated time.
 struct LogMark {
   int64_t time, inode, size;
 };
 
-// What supervisor.py writes and reads, as its class Header.
+// The start of the shared file, which supervisor.py also reads and writes. It must match the class Header there.
 struct Header {
   int64_t seed, time_limit, stop_at, tracing;
   int64_t now, events, switches, running_pid, running_tid, stopped;
@@ -196,14 +203,14 @@ struct Header {
   char problem[512];
 };
 
-// The whole file.
+// The layout of the whole file that all processes of a simulation share.
 struct World : Header {
   static constexpr int kBuckets = 1024;
   Random scheduling, network, storage, entropy;
   int preemption, short_transfers, runnable_count, timer_count;
-  int newcomer_pending;  // a futex: `newcomer` has not loaded the library yet
+  int newcomer_pending;  // a futex, 1 while the starting process of `newcomer` has not loaded this library yet
   Thread* newcomer;
-  pid_t leaving_pid, leaving_tid;  // must be gone before anything else runs; tid 0: the whole process
+  pid_t leaving_pid, leaving_tid;  // an exiting thread (tid 0: whole process); must be gone before the next one runs
   Thread* waiters[kBuckets];
   Thread* runnable[kThreads];
   Timer* timers[1 + kThreads + kObjects];
@@ -226,14 +233,15 @@ inline World* world;
 
 inline Machine& MachineAt(int number) { return world->machines.slots[number]; }
 
-// Maps the file. Returns true in the first process, after it has set the world up.
+// Maps the shared file, and points `world` to it. In the simulation's first process, also initializes it and returns
+// true.
 bool MapWorld();
 
-// Adds an event to the hash and the trace.
+// Adds an event to the run's hash, which shows whether two runs were identical, and to the trace if tracing is on.
 void Note(const char* what, uint64_t subject, uint64_t value);
 uint64_t HashOf(const void* bytes, size_t size);
 
-// Finds a machine, or adds and boots it.
+// Returns the number of the machine with this name. If there is none, adds one and boots it.
 int MachineNamed(const char* name);
 
 }  // namespace shoal::sim

@@ -1,4 +1,5 @@
-// ORDERS: what a batch costs, what is durable when it is answered, and that its orders don't depend on each other.
+// Tests the ORDERS request, a batch of the metaserver's orders to a chunkserver: how many syncs a batch takes, what is
+// durable when it is answered, and that its orders succeed or fail independently.
 #include "chunkserver/disk/slot.h"
 #include "tests/unit/chunkserver/cluster.h"
 
@@ -10,7 +11,7 @@ class BatchTest : public test::ClusterTest {
   BatchTest() : ClusterTest(3, {}, kMaxPackedBytes) {}
 
   static std::string BytesOf(uint64_t chunk) { return test::RandomBytes(kBlockSize, chunk); }
-  // Chunks 1 to `count`, on member 0.
+  // Writes one block to each of the chunks 1 to `count`, on chunkserver 0.
   void Fill(uint64_t count) {
     for (uint64_t chunk = 1; chunk <= count; ++chunk) ASSERT_TRUE(Write({0}, chunk, 0, BytesOf(chunk)));
   }
@@ -26,13 +27,15 @@ class BatchTest : public test::ClusterTest {
       orders.emplace_back(pb::SET_VERSION, RaiseRequest(member, chunk, 2, 2).SerializeAsString());
     return orders;
   }
-  // How many syncs it took.
+  // Sends the orders to chunkserver `member` as one batch, and expects all to succeed. Returns how many disk syncs that
+  // took.
   uint64_t Carry(size_t member, const Orders& orders) {
     const uint64_t before = members_[member].files->syncs();
     for (const auto& answer : Batch(member, orders)) EXPECT_TRUE(answer) << ToString(answer.error());
     return members_[member].files->syncs() - before;
   }
-  // The version of each replica that a power cut would leave now.
+  // Returns the version of each packed replica that chunkserver `member` would still have after a power cut now. Also
+  // checks the replicas' data.
   std::vector<uint32_t> DurableVersions(size_t member) {
     const auto left = members_[member].files->AfterPowerCut();
     std::vector<uint32_t> versions;
@@ -86,7 +89,7 @@ TEST_F(BatchTest, ASlowOrderHoldsUpNoOther) {
     order->set_method(pb::REPLICATE);
     order->set_request(copy.SerializeAsString());
   }
-  std::map<uint64_t, int> answered_by;  // which call
+  std::map<uint64_t, int> answered_by;  // for each order id, the number of the ORDERS call that returned its answer
   for (int call = 0; answered_by.size() < 3; ++call) {
     const auto reply = Order<pb::OrdersResponse>(1, pb::ORDERS, std::exchange(request, {}));
     ASSERT_TRUE(reply && call < 300);
@@ -113,7 +116,7 @@ TEST_F(BatchTest, ACallThatWasGivenUpTakesNoAnswersOfTheNext) {
   const auto connection = meta_->ConnectionOf(members_[1].name);
   meta_->loop().Sync([&] { (void)connection->Call(pb::ORDERS, slow_batch(1), Payload(), 20s); });
   pb::OrdersRequest next = slow_batch(2);
-  next.add_orders()->set_id(3);  // without a method, it fails at once
+  next.add_orders()->set_id(3);  // this order has no method, so it fails at once
   const auto reply = Order<pb::OrdersResponse>(1, pb::ORDERS, next);
   ASSERT_TRUE(reply);
   EXPECT_EQ(std::ranges::count(reply->message.answers(), uint64_t{3}, &pb::OrdersResponse::Answer::id), 1);
@@ -152,11 +155,13 @@ TEST_F(BatchTest, CopiesSourcesWithHolesOrDamageAndLargeOnes) {
     EXPECT_TRUE(Read(1, chunk, 0, at + kBlockSize).value_or("") == std::string(at, '\0') + BytesOf(chunk)) << chunk;
   }
   EXPECT_EQ(Metric(1, "shoal_chunkserver_copied_bytes_total"), offsets.size() * kBlockSize);
-  // The copy has the source's place in the order of writes.
+  // The new copy has inherited its source's position in the sequence of writes, so it accepts the next write as part of
+  // the chain.
   EXPECT_TRUE(Write({0, 2, 1}, 1, 0, "more", false));
 }
 
-// One that hangs costs a timeout each time.
+// A source that hangs costs a timeout at each attempt, so a copy in a batch must not try a failing source more often
+// than a single order does.
 TEST_F(BatchTest, ASourceThatFailsIsAskedNoMoreOftenThanByASingleOrder) {
   ASSERT_TRUE(Write({0, 2}, 1, kMaxPackedBytes, BytesOf(1)));
   StopMember(0);

@@ -1,4 +1,5 @@
-// BUILD: every way from replicas and parts to parts and replicas, with damage, and when it is given up.
+// Tests the BUILD order, which makes a replica or an erasure-coded part from a chunk's other replicas or parts: in
+// every direction, from damaged sources, and when it is cancelled.
 #include <future>
 
 #include "tests/unit/chunkserver/coded.h"
@@ -23,7 +24,8 @@ class BuildTest : public CodedTest {
     for (size_t i = 0; i < members_.size(); ++i) bytes += Metric(i, "shoal_chunkserver_read_bytes_total");
     return bytes;
   }
-  // Returns when member 2 is at work on it.
+  // Starts the build on chunkserver 2 at one byte per second. Returns its future outcome once the build has created its
+  // file.
   std::future<ErrorCode> BeginSlowly(pb::BuildRequest request) {
     request.set_max_bytes_per_second(1);
     auto outcome = std::async(std::launch::async, [this, request] { return OutcomeOf(Build(2, request)); });
@@ -46,7 +48,8 @@ TEST_F(BuildTest, WidensThroughAllShapesAndThaws) {
 
 TEST_F(BuildTest, KeepsHolesUpToTheEndOfAChunk) {
   Store({{0, 1}, {2, 1}, {5461, 1}, {kBlocksPerChunk - 2, 2}});
-  const pb::Extent coded = Code(replicas_, {3, 1});  // its second part is empty, and its last row ends past the chunk
+  // With 3+1 coding, the second data part holds only holes, and the last row of blocks extends past the chunk's end.
+  const pb::Extent coded = Code(replicas_, {3, 1});
   for (uint32_t part = 1; part <= 4; ++part) ExpectBuilds(2, RebuildRequest(Without(coded, {part}), part));
   ExpectBuilds(2, BuildRequest(Without(coded, {3})));
   EXPECT_EQ(Build(2, BuildRequest(coded))->bytes(), 5 * kBlockSize);
@@ -70,7 +73,7 @@ TEST_F(BuildTest, AMoveCopiesAndHealingDecodesOnlyBadBlocks) {
     others.erase(part);
     ExpectBuilds(0, RebuildRequest(Without(coded, others), part));
     Damage(coded, part, 63);
-    if (part == 5) Damage(coded, part, 64);  // its tail
+    if (part == 5) Damage(coded, part, 64);  // a parity part ends with a copy of the checksum table; damage that too
     const pb::BuildRequest heal = RebuildRequest(coded, part);
     const uint64_t before = BytesServed();
     ASSERT_TRUE(Build(2, heal));
@@ -103,7 +106,8 @@ TEST_F(BuildTest, GivesUpOnlyBlocksThatNobodyHas) {
     EXPECT_EQ(std::vector(built->lost_blocks().begin(), built->lost_blocks().end()), std::vector{5u});
     EXPECT_EQ(built->digest() == 0, request.part() == 3);
     EXPECT_TRUE(Holds(2, request, {5}));
-    EXPECT_EQ(OutcomeOf(Build(2, request)), ErrorCode::kExists);  // it could not say again what is lost
+    // A repeated order is refused, because its answer could not list the lost blocks again.
+    EXPECT_EQ(OutcomeOf(Build(2, request)), ErrorCode::kExists);
   }
 }
 

@@ -1,4 +1,5 @@
-// A chunk that tests code, thaw and rebuild on a ClusterTest's members, as a metaserver would.
+// A test fixture that plays the metaserver's role: it orders chunkservers to erasure-code one chunk, rebuild its parts,
+// and turn it back into replicas.
 #pragma once
 
 #include "chunkserver/replica/layout.h"
@@ -12,28 +13,33 @@ ErrorCode OutcomeOf(const Result<T>& result) {
   return result ? ErrorCode::kOk : result.error().code;
 }
 
-// Part p lies on member p % 3.
+// A cluster of three chunkservers with one chunk, kChunk. When Code erasure-codes it, part p goes to chunkserver p % 3.
 class CodedTest : public ClusterTest {
  protected:
   static constexpr uint64_t kChunk = 7;
-  using Runs = std::vector<std::pair<uint32_t, uint32_t>>;  // first block, count
+  using Runs = std::vector<std::pair<uint32_t, uint32_t>>;  // ranges of blocks, each as (first block, count)
 
   CodedTest() : ClusterTest(3, {}, 64 << 10) {}
 
-  // Writes these blocks to members 0 and 1, and freezes them: replicas_.
+  // Writes random data to these blocks on chunkservers 0 and 1, freezes both replicas against further writes, and
+  // describes them in replicas_.
   void Store(const Runs& runs);
   pb::Replica Place(size_t member, uint64_t instance, uint32_t part) const;
-  // For a new instance, under the next version.
+  // Returns an order to build a part of the k+m code `shape`, or by default a replica, from `source`. The result gets a
+  // new instance number and the source's version plus one.
   pb::BuildRequest BuildRequest(const pb::Extent& source, Shape shape = {}, uint32_t part = 0);
-  // For one of the source's parts, with its version and digest.
+  // Returns an order to rebuild a part of the coded chunk `source`, under the same version and with the digest that
+  // Code recorded for that part.
   pb::BuildRequest RebuildRequest(const pb::Extent& source, uint32_t part);
   Result<pb::BuildResponse> Build(size_t member, const pb::BuildRequest& request);
-  // Builds all parts, and compares them with the model.
+  // Builds all parts of the k+m code `shape` from `source`, and checks each against the expected bytes. Returns the
+  // coded chunk's description.
   pb::Extent Code(const pb::Extent& source, Shape shape);
   static pb::Extent Without(pb::Extent source, const std::set<uint32_t>& parts);
 
   static pb::ReadChunkRequest ReadRequest(const pb::BuildRequest& built, uint32_t first, uint32_t count);
-  // Whether the member serves the model's bytes and holes for it, and nothing that matches for `unreadable` blocks.
+  // Checks that chunkserver `member` serves the expected bytes and holes for the replica or part that `built` has
+  // ordered. The blocks in `unreadable` must instead come with a checksum that doesn't match.
   testing::AssertionResult Holds(size_t member, const pb::BuildRequest& built,
                                  const std::set<uint32_t>& unreadable = {});
   static std::string FileOf(uint64_t instance);
@@ -41,10 +47,10 @@ class CodedTest : public ClusterTest {
   bool LeftNothing(size_t member, const pb::BuildRequest& request);
 
   pb::Extent replicas_;
-  std::map<uint32_t, uint64_t> digests_;  // of the parts that Code made last
+  std::map<uint32_t, uint64_t> digests_;  // by part number: the digests of the parts from the latest call of Code
 
  private:
-  using Blocks = std::map<uint32_t, std::string>;  // without holes
+  using Blocks = std::map<uint32_t, std::string>;  // the bytes of each block, by block number; holes have no entry
   Blocks ModelOf(const pb::BuildRequest& built) const;
 
   Blocks written_;

@@ -1,4 +1,5 @@
-// Large reads and writes that bypass the page cache: when they do, and that they give the same bytes.
+// Tests direct I/O, by which large reads and writes bypass the page cache: when it is used, and that it gives the same
+// bytes as buffered I/O.
 #include "chunkserver/replica/direct_io.h"
 
 #include <fcntl.h>
@@ -24,7 +25,8 @@ std::span<const uint8_t> BytesOf(std::string_view text) {
   return {reinterpret_cast<const uint8_t*>(text.data()), text.size()};
 }
 
-// A disk that needs `per_write_` for each write, by a clock that nothing else moves.
+// Simulates a disk on which each write takes `per_write_`. DirectIo reads a fake clock, which advances only by those
+// writes or when a test moves it.
 class DirectIoPaceTest : public testing::Test {
  protected:
   DirectIoPaceTest() {
@@ -32,7 +34,7 @@ class DirectIoPaceTest : public testing::Test {
     file_ = std::move(*files_.Open("/r", Files::Mode::kCreate));
     direct_.Enable(bytes_);
   }
-  // How many of them were direct.
+  // Makes `count` writes of 1 MiB, which each take the time `each`. Returns how many of them used direct I/O.
   uint64_t WriteMiBs(int count, Duration each) {
     per_write_ = each;
     const uint64_t before = bytes_.value();
@@ -90,7 +92,8 @@ TEST_F(DirectIoPaceTest, ASolidDiskStaysDirectWhileItsDeviceIsFastAsAWhole) {
 
 TEST_F(DirectIoPaceTest, TimeWithManyRequestsUnderWayDoesNotCount) {
   int outer = 0;
-  // Each write begins the next one, and the innermost finds the disk slow.
+  // Each write starts the next from inside this hook, until kDeep writes are in flight. Only then does the clock
+  // advance, by enough to make the disk look slow.
   files_.before = [&](const std::string&, const std::string&) {
     if (++outer < DirectIo::kDeep) WriteMiBs(1, {});
     else now_ += 2 * DirectIo::kSlack;
@@ -101,7 +104,8 @@ TEST_F(DirectIoPaceTest, TimeWithManyRequestsUnderWayDoesNotCount) {
   EXPECT_TRUE(direct_.paused()) << "this one was alone";
 }
 
-// Both ways by turns on one real file, with memory at any address.
+// Mixes direct and buffered reads and writes at random on one real file, with aligned and unaligned buffers. Checks
+// that each read returns what was written last.
 void ExpectOneContent(const std::string& path) {
   constexpr size_t kBlocks = 1024;
   const auto file = RealFiles().Open(path, Files::Mode::kCreate).value();
@@ -132,7 +136,8 @@ TEST(DirectFileTest, DirectAndCachedCallsSeeEachOther) {
   ExpectOneContent(dir.path() + "/file");
 }
 
-// tmpfs refuses O_DIRECT before Linux 6.6, and takes it without effect since.
+// Direct and buffered calls must also agree on tmpfs, which refuses O_DIRECT before Linux 6.6, and since then accepts
+// it without effect.
 TEST(DirectFileTest, SoTheyDoWhereThereIsNoDisk) {
   const std::string path = "/dev/shm/shoal-test-" + std::to_string(getpid());
   ExpectOneContent(path);
@@ -174,7 +179,7 @@ TEST(DirectFileTest, ThePageCacheGetsNothing) {
   const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   EXPECT_EQ(Residence(fd, 0, kMiB), Cached::kNone);
   close(fd);
-  // Pages that are not written out yet stay.
+  // A buffered write leaves dirty pages, which can't be evicted yet, so IsCached must report exactly that half.
   ASSERT_TRUE(file->Write(0, memory.bytes().first(kMiB / 2)).has_value());
   EXPECT_TRUE(file->IsCached(0, kMiB / 2));
   EXPECT_FALSE(file->IsCached(0, kMiB));
@@ -211,11 +216,13 @@ TEST(JoinWritesTest, OnlyWholeBlocksThatFollowEachOtherAreJoined) {
   EXPECT_EQ(joined.ranges.size(), 4u) << "an overwrite of more would not fit into its intent";
 }
 
-// Five writes of a stream, of which the last four pile up at member 0 while its disk is busy with the first.
+// Sends five consecutive writes to one chunk. The last four queue up at chunkserver 0, whose disk is held busy with the
+// first.
 class PiledWritesTest : public DirectChainTest {
  protected:
   static constexpr uint32_t kPiece = DirectIo::kSmallest, kAll = 5 * kPiece;
-  // The disk's calls of "write" fail from number `fails_from` on. Returns how many writes of the stream have succeeded.
+  // Sends the five writes, and returns how many have succeeded. Chunkserver 0's disk writes to the replica file fail
+  // from number `fails_from` on, counted from 1.
   int WriteStream(uint64_t chunk, const std::string& bytes, int fails_from = INT_MAX) {
     const uint64_t forwarded = Metric(0, "shoal_chunkserver_forwarded_writes_total");
     const auto piled = std::make_shared<std::promise<void>>();

@@ -23,7 +23,7 @@
 namespace shoal {
 namespace {
 
-// Requests that stay at the disk until the test lets them go.
+// Tests a DiskQueue with requests (see Hold) that keep running until the test calls Release.
 class DiskQueueTest : public testing::Test {
  protected:
   static constexpr int kDepth = 16;
@@ -38,7 +38,8 @@ class DiskQueueTest : public testing::Test {
     released_ = true;
     released_.notify_all();
   }
-  // A later request of another chunk has run, so all that could begin have been given a thread.
+  // Checks that exactly `count` blocking requests have started. It first runs a later request for another chunk, which
+  // proves that the queue has started all that it is going to.
   void ExpectBegun(int count) {
     std::packaged_task<void()> later([] {});
     const std::future<void> ran = later.get_future();
@@ -96,7 +97,7 @@ TEST_F(DiskQueueTest, BackgroundWorkLeavesHalfOfAnIdleDisk) {
 TEST_F(DiskQueueTest, BackgroundWorkYieldsToClients) {
   Hold(queue_.For(ChunkId{100}));
   for (uint64_t chunk = 1; chunk <= kDepth; ++chunk) Hold(queue_.For(ChunkId{chunk}, DiskQueue::Priority::kBackground));
-  Hold(queue_.For(ChunkId{kDepth}));  // passes the background request of its chunk
+  Hold(queue_.For(ChunkId{kDepth}));  // a client request overtakes the waiting background request for its chunk
   ExpectBegun(2 + kDepth / 8);
   Release();
   queue_.Finish();
@@ -125,7 +126,8 @@ TEST_F(DiskQueueTest, OverloadRefusesTheLongestListAndThenWhoeverHasOne) {
   EXPECT_TRUE(queue_.Refuses(kBusy));
   EXPECT_TRUE(queue_.Refuses({}, DiskQueue::Priority::kBackground));
   EXPECT_FALSE(queue_.Refuses(kModest));
-  for (int i = 0; i < 4; ++i) Hold(queue_.For(ChunkId{2}).By(kBusy));  // as forwarded writes are
+  // Forwarded writes are queued without asking Refuses.
+  for (int i = 0; i < 4; ++i) Hold(queue_.For(ChunkId{2}).By(kBusy));
   EXPECT_TRUE(queue_.Refuses(kModest));
   EXPECT_FALSE(queue_.Refuses(kNew));
 }
@@ -135,7 +137,7 @@ TEST(DiskQueueTurnsTest, AClientPassesAnothersListButNotItsChunksLine) {
   std::string order;
   const auto push = [&](uint64_t client, uint64_t chunk, char name, Duration time) {
     queue.For(ChunkId{chunk}).By({1, 1, client}).Push([&order, name, time] {
-      std::this_thread::sleep_for(time);  // the disk's time
+      std::this_thread::sleep_for(time);  // stands for the time that the disk takes
       order += name;
     });
   };
@@ -145,7 +147,9 @@ TEST(DiskQueueTurnsTest, AClientPassesAnothersListButNotItsChunksLine) {
   push(1, 2, 'b', 0ms);
   push(1, 3, 'c', 0ms);
   push(2, 3, 'Y', 0ms);
-  push(2, 4, 'X', 4ms);  // its slot is then kept in vain
+  // After this job, the scheduler keeps the disk idle for client 2's next request, which doesn't come. The other jobs
+  // must still run.
+  push(2, 4, 'X', 4ms);
   all_queued.set_value();
   queue.Finish();
   EXPECT_EQ(order, "aXbcY");
@@ -159,7 +163,7 @@ TEST(DiskQueueTurnsTest, AllJobsOfManyClientsEnd) {
       const Requester who{1 + i % 2, i % 3, i % 5};
       const auto priority = i % 11 ? DiskQueue::Priority::kClient : DiskQueue::Priority::kBackground;
       queue.For(ChunkId{i % 7}, priority).By(who).Push([&, who] {
-        std::this_thread::sleep_for(1ms);  // the disk's time
+        std::this_thread::sleep_for(1ms);  // stands for the time that the disk takes
         queue.ToSync(who).Push([&] { ++done; });
       });
     }
@@ -173,7 +177,7 @@ TEST(DiskMeterTest, CountsTheWaitBehindTheSameChunk) {
   std::promise<void> both_queued;
   queue.For(ChunkId{1}).Push([&] {
     both_queued.get_future().wait();
-    std::this_thread::sleep_for(50ms);  // the disk's time
+    std::this_thread::sleep_for(50ms);  // stands for the time that the disk takes
   });
   queue.For(ChunkId{1}).Push([] {});
   both_queued.set_value();
@@ -279,7 +283,8 @@ TEST_F(WriteOutTest, AWriterDoesItOnlyWhileOthersReadAndAFailureLosesTheReplica)
   ASSERT_TRUE(test::Eventually([&] { return !meta_->bad_reports().empty(); }));
 }
 
-// Its error would be hidden from the descriptor that a later sync opens.
+// The chunkserver must not force the write-back of a replica whose file it has closed. If that failed, the descriptor
+// that a later sync opens would not report the error.
 TEST_F(WriteOutTest, AFileThatIsClosedIsLeftAlone) {
   open_files_ = 1;
   KillMember(0);
@@ -292,7 +297,8 @@ TEST_F(WriteOutTest, AFileThatIsClosedIsLeftAlone) {
   read.set_length(kBlockSize);
   ASSERT_TRUE(other.Ask<pb::ReadChunkResponse>(pb::READ_CHUNK, read));
   ASSERT_TRUE(Write({0}, 7, 0, "y") && Sync(0, 7));
-  // Until the disk has so much unwritten that the oldest replica is due.
+  // Write to other chunks until the disk has so much unflushed data that the oldest replica, chunk 7, is due for
+  // write-back.
   for (uint64_t i = 0; i <= Unwritten::kPerDisk / Unwritten::kLeastPerRange; ++i) {
     ASSERT_TRUE(other.Ask<pb::ReadChunkResponse>(pb::READ_CHUNK, read));
     (void)Write({0}, 10 + i % 16, 0, "z");
@@ -300,7 +306,8 @@ TEST_F(WriteOutTest, AFileThatIsClosedIsLeftAlone) {
   EXPECT_EQ(Read(0, 7, 0, 1).value_or("lost"), "y");
 }
 
-// The filter stays with the thread.
+// Returns the error code of WriteOut when sync_file_range fails with the errno `error`. A seccomp filter injects that
+// error. It can't be removed again, so the call runs on a thread of its own.
 ErrorCode CodeOfWriteOut(const std::string& path, uint32_t error) {
   ErrorCode code = ErrorCode::kOk;
   std::thread([&] {
@@ -359,7 +366,7 @@ class IntentSlotsTest : public testing::Test {
   WriteIntent::Hold Note(uint64_t chunk, uint64_t checksum) {
     return intent_->Note(ChunkId{chunk}, InstanceId{1}, {{0, checksum}}).value();
   }
-  // The checksums that the next start would find.
+  // Returns the block checksums of the unfinished writes that a restarted chunkserver would find in the intent file.
   std::vector<uint64_t> Left() {
     std::vector<uint64_t> sums;
     const auto next = WriteIntent::Open(files_, "/intent").value();
