@@ -9,8 +9,8 @@
 namespace shoal::test {
 namespace {
 
-// One cluster for all tests, and a directory for each. Scripts run there; $D is its path in the cluster, and $OUT a
-// directory outside the mount.
+// All tests share one mounted cluster, and each has its own directory, in which its shell scripts run. In a script, $D
+// is that directory's path in the cluster, and $OUT is a local directory outside the mount.
 class AreasCli : public testing::Test {
  protected:
   static void SetUpTestSuite() { cluster_ = Cluster::Start({.chunkservers = 1, .replicas = 1}).release(); }
@@ -37,7 +37,7 @@ class AreasCli : public testing::Test {
         << script << "\nshould say: " << words << "\n"
         << outcome.Text();
   }
-  // Runs the command that `text` suggests after `lead`.
+  // Runs the shell command that follows `lead` in `text`, up to the end of that line, and expects it to succeed.
   void Follow(const std::string& text, const std::string& lead) {
     ASSERT_TRUE(text.contains(lead)) << text;
     const size_t begin = text.find(lead) + lead.size();
@@ -89,7 +89,8 @@ TEST_F(AreasCli, MountsOfSubdirectories) {
   Ok("mkdir -p 'sub dir/x' \"$OUT/m m\"; echo old > 'sub dir/x/f'; shoal snapshot create . s; shoal trash on .");
   Ok("shoal mount \":$D/sub dir\" \"$OUT/m m\"");
   Ok("cd \"$OUT/m m\"; rm -r x; shoal undelete x; echo new > x/f; shoal restore x/f --from s; grep old x/f");
-  // Whether or not the mount follows its directory, the one that has taken the name is not touched.
+  // Renames the mounted directory, and creates a new one under its old name. Emptying the trash through the mount must
+  // not touch the new directory's trash, whether or not the mount follows the rename.
   Ok("mv 'sub dir' moved; mkdir 'sub dir'; touch 'sub dir/other'; rm 'sub dir/other'");
   Sh("shoal trash empty \"$OUT/m m\"");
   Ok("shoal undelete 'sub dir/other'");
@@ -135,7 +136,8 @@ TEST_F(AreasCli, WrongInputChangesNothing) {
         "quota remove .snapshots/s", "snapshot create . s", "snapshot create . a/b", "snapshot delete . s typo",
         "snapshot rename . s ..", "restore . --from typo", "clone f f", "clone typo g", "undelete gone --to typo/g"})
     Says("shoal " + wrong, "next:", 1);
-  // The cluster has these paths, too.
+  // These are local paths outside any mount, but the cluster has the same paths. Each command must fail and suggest the
+  // shoal:/ form, instead of acting on the cluster's path.
   for (const std::string wrong : {"trash empty $D", "trash empty /", "snapshot delete $D s", "restore $D --from s",
                                   "undo $D --user root --since now", "quota set $OUT --size 1G", "clone f $OUT/f"})
     Says("shoal " + wrong, "did you mean shoal:/", 1);

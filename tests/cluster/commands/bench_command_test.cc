@@ -1,4 +1,4 @@
-// shoal bench: its answer, its refusals, and that it leaves nothing behind.
+// Tests `shoal bench`: its JSON output, the arguments that it refuses, and that it leaves no files behind.
 #include <gtest/gtest.h>
 #include <signal.h>
 
@@ -40,7 +40,8 @@ TEST(BenchCommand, NamesADeadServer) {
   const auto cluster = Cluster::Start({.chunkservers = 2, .replicas = 1, .capacity = "1G"});
   ASSERT_NE(cluster, nullptr);
   cluster->Kill("chunkserver-2");
-  // If it has left an answer unread, its connection was reset, and its lease must end first.
+  // Wait until the metaserver lists the server as dead. That is not always immediate: a server killed with unread data
+  // resets its connection, and then counts as dead only when its lease has expired.
   ASSERT_TRUE(Eventually([&] { return cluster->Json({"servers", "chunkserver-2"})["servers"][0]["state"] == "dead"; }));
   nlohmann::json answer = cluster->Json({"bench", cluster->mount(), "--seconds", "1", "--jobs", "1"});
   EXPECT_TRUE(answer["notes"].dump().contains("chunkserver-2 is down")) << answer;

@@ -1,4 +1,4 @@
-"""What the tests of the commands on files share: a mounted cluster, and trees as values."""
+"""Helpers for the tests of shoal's file commands: a mounted cluster, and a way to compare directory trees."""
 import contextlib
 import dataclasses
 import hashlib
@@ -14,22 +14,23 @@ from support.environment import LONG, PROGRAMS
 
 @dataclasses.dataclass
 class Place:
-    """Where commands run."""
+    """The paths and the environment that a test needs to run commands against a mounted cluster."""
 
-    shoal: str  # the program
-    own: str  # a local directory
+    shoal: str  # path of the `shoal` program
+    own: str  # a local directory, outside the mount
     mount: str
     environment: dict[str, str]
 
     def run(self, command: list[str], folder: str | None = None) -> subprocess.CompletedProcess[bytes]:
-        """A program of this machine, or `shoal`."""
+        """Runs `command` in `folder`, by default the local directory `own`, and captures its output."""
         return subprocess.run(command, env=self.environment, cwd=folder or self.own, stdin=subprocess.DEVNULL,
                               capture_output=True, timeout=600 if LONG else 100, check=False)
 
 
 @contextlib.contextmanager
 def cluster() -> Iterator[Place]:
-    """SHOAL_SERVERS may name the folder of other programs, which then start and mount the cluster."""
+    """Starts and mounts a cluster with one chunkserver. If SHOAL_SERVERS is set, the programs in that directory start
+    and mount it, while the commands under test still come from this build."""
     os.umask(0o022)
     with Site(1, mounted=True, programs=pathlib.Path(os.environ.get("SHOAL_SERVERS", PROGRAMS))) as site:
         environment = dict(site.environment, LC_ALL="C.UTF-8", PATH=f"{PROGRAMS}:{os.environ['PATH']}")
@@ -37,7 +38,7 @@ def cluster() -> Iterator[Place]:
 
 
 def entries(root: str) -> list[str]:
-    """The paths below `root`, from there on."""
+    """Returns the sorted paths of everything below `root`, relative to `root`."""
     found = []
     for folder, folders, files in os.walk(root):
         found += [os.path.join(folder, name)[len(root) + 1:] for name in folders + files]
@@ -45,7 +46,8 @@ def entries(root: str) -> list[str]:
 
 
 def snapshot(root: str) -> dict[str, tuple[object, ...]]:
-    """All that a copy keeps, but for the times of directories."""
+    """Returns a description of each path below `root`, for comparing trees: its type and mode and, unless it is a
+    directory, its first hard link, mtime, size, and content hash or link target."""
     tree: dict[str, tuple[object, ...]] = {}
     first_names: dict[int, str] = {}
     for name in entries(root):

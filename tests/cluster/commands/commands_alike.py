@@ -1,7 +1,8 @@
-"""Random commands of shoal, and of coreutils and findutils on a local directory.
+"""Runs random file commands with shoal, and the same commands with coreutils and findutils on a local directory.
 
-Output, exit status and the trees must be the same, but for what docs/use/files.md lists. SHOAL_SEED chooses the commands,
-SHOAL_ROUNDS says how many trees they work on.
+Output, exit status and the resulting trees must match, except for the differences that docs/use/files.md and
+docs/reference/corner-cases.md list. SHOAL_SEED seeds the choice of commands. SHOAL_ROUNDS is the number of rounds, each
+of which starts with new trees.
 """
 import contextlib
 import fnmatch
@@ -15,12 +16,14 @@ import time
 from command_support import Place, cluster, entries, snapshot
 from support.environment import LONG
 
-STEPS = 20  # for each tree
+STEPS = 20  # commands per round, at most
 NAMES = ["a", "b", "f"] * 5 + [".a", "r1", "r[1]", "[a,b]", "*", "a b", "a\nb", "-f", "a-", "A", "..a", "\\a", "é",
                                  "語" * 85, "\udcff\udcfe"]
 PATTERNS = ["*", "*", "?", "[ab]", "r[1]", ".*", "a*", "[!a]*"]
-AGES = [150, 210, 43200, 129600, 734400, 3499200, -43200]  # seconds: half a minute or half a day from any bound
-Argument = tuple[str, str]  # where ("": a flag), and the path from there on
+# File ages in seconds. Each is half a minute or half a day away from the limits that `find -mmin` and `-mtime` are
+# given, so that the result does not depend on when exactly find runs.
+AGES = [150, 210, 43200, 129600, 734400, 3499200, -43200]
+Argument = tuple[str, str]  # (letter of a tree, path within that tree), or ("", flag)
 
 
 def build(seed: float, root: str, now: int) -> None:
@@ -55,7 +58,8 @@ def build(seed: float, root: str, now: int) -> None:
 
 
 def expand(root: str, pattern: str) -> list[str]:
-    """As a shell does it, but a name that exists wins."""
+    """Expands the wildcards in `pattern` below `root` like a shell, except that a name which exists as typed is not
+    expanded."""
     bases = [""]
     for name in pattern.split("/")[1:]:
         found = []
@@ -70,7 +74,7 @@ def expand(root: str, pattern: str) -> list[str]:
 
 
 def is_loop(link: str) -> bool:
-    """Also one that leads through a file."""
+    """Returns whether following `link` fails with an error other than ENOENT: a loop, or a path through a file."""
     try:
         os.stat(link)
     except OSError as error:
@@ -79,12 +83,14 @@ def is_loop(link: str) -> bool:
 
 
 class Round:
-    """Two trees, one in the cluster ("w"; "m" through the mount) and a local one ("x"), and their models."""
+    """One round of commands on two random trees: "w" in the cluster, and "x" on the local disk. "m" is "w" reached
+    through the mount. shoal works on the trees in `real`, and the GNU tools on local twins of them in `model`."""
 
     def __init__(self, place: Place, seed: str) -> None:
         self.place = place
         self.dice = random.Random(seed)
-        deep = f"{seed}/1/2/3/4/5/6/top"  # links that were moved lead upwards, where nothing is to be found
+        # The trees lie deep, so that a moved symbolic link that now points above its tree finds no files there.
+        deep = f"{seed}/1/2/3/4/5/6/top"
         self.model = {"w": f"{place.own}/w{deep}", "m": f"{place.own}/w{deep}", "x": f"{place.own}/x{deep}"}
         self.real = {"w": f"shoal:/{deep}", "m": f"{place.mount}/{deep}", "x": f"{place.own}/y{deep}"}
         now = int(time.time())
@@ -123,7 +129,8 @@ class Round:
 
     def target(self, tree: str, sources: list[Argument]) -> Argument:
         first = self.model[sources[0][0]] + sources[0][1]
-        if len(sources) == 1 and self.dice.random() < 0.3 and os.path.exists(first):  # the same file by another name
+        # Sometimes pick a target that is the source file itself, possibly under another name.
+        if len(sources) == 1 and self.dice.random() < 0.3 and os.path.exists(first):
             root = self.model[tree]
             same = [one for one in entries(root) if os.path.exists(f"{root}/{one}") and
                     os.path.samefile(f"{root}/{one}", first)]
@@ -166,32 +173,35 @@ class Round:
         return verb, self.flags(*choices[verb]) + self.paths()
 
     def unlike(self, verb: str, flags: list[str], paths: list[str]) -> bool:
-        """Whether it is meant to differ."""
+        """Returns whether to skip this command: shoal is known to differ from the GNU tool on it, or it has no path."""
         if verb == "rm":
             return any(one.endswith("/") and os.path.islink(one.rstrip("/")) and os.path.isdir(one) for one in paths)
         if verb == "find" and ("-mtime", "-0") in itertools.pairwise(flags):
-            return True  # find(1) takes in what was changed in the last second, as a directory of this test may be
+            return True  # find(1) matches files changed in the last second, and shoal does not
         if verb == "ls":
             return any(os.path.islink(path) and is_loop(path) for path in paths)
         if verb == "cp" and any(os.path.islink(os.path.dirname(path)) for path in paths[:-1]):
             if len({os.path.basename(path) for path in paths[:-1]}) < len(paths) - 1:
-                return True  # cp(1) does not know a source again whose directory is named by a link
+                return True  # cp(1) misses a repeated source if its directory is a symbolic link
             if any(os.path.realpath(os.path.dirname(path)) == os.path.realpath(paths[-1]) for path in paths[:-1]):
-                return True  # nor that it is its own target
+                return True  # cp(1) misses that a source behind such a link is its own target
         if verb == "tail" and {"-c", "+1"} & set(flags):
             return any(os.path.isdir(path) for path in paths)
         if verb == "mv" and "-n" in flags:
             return any(path.endswith(("/", "/.", "/..")) for path in paths)
-        if verb == "cp" and not {"-r", "-R", "-a"} & set(flags):  # the model needs a flag that would link them
+        # cp(1) is run with --preserve=all, so it would copy two names of one file as hard links. shoal makes two files.
+        if verb == "cp" and not {"-r", "-R", "-a"} & set(flags):
             files = {(os.path.basename(path), os.stat(path).st_ino) for path in paths[:-1] if os.path.isfile(path)}
             return len({inode for _, inode in files}) < len(files)
         return not paths
 
     def step(self) -> bool:
-        """False: the trees may differ from now on, or are gone."""
+        """Runs one random command with shoal and with the GNU tool, and raises AssertionError if they differ
+        unexpectedly. Returns False if the round must end, because the trees may now differ or have been removed."""
         verb, arguments = self.command()
         flags = [word for tree, word in arguments if not tree]
-        # Sizes and times of directories are the file system's own affair: for those the model looks through the mount.
+        # Sizes and times of directories depend on the file system. So for du, `ls -t` and `ls -S`, the GNU tool reads
+        # the cluster's tree through the mount instead of the local twin.
         roots = {"w": self.real["m"]} if verb == "du" or (verb == "ls" and {"-t", "-S"} & set(flags)) else self.model
         words: list[str] = []
         for number, (tree, word) in enumerate(arguments):
@@ -207,9 +217,9 @@ class Round:
         got = self.place.run(command)
         if verb == "cp":
             if b"into itself" in got.stderr and got.returncode == 1 and (expected.returncode == 1 or "-n" in flags):
-                return False  # cp(1) copies a part first
+                return False  # cp(1) copies part of the tree before it fails, so the trees now differ
             if b"will not create hard link" in expected.stderr or (b"into itself" in expected.stderr and "-n" in flags):
-                return False  # so it says of a directory that is among the sources twice
+                return False  # cp(1) gives these errors for a directory that is named twice as a source
             kept = {path: mode for path, mode in modes.items() if stat.S_ISDIR(mode) and "-a" not in flags}
             self.settle_modes(kept, len(paths) > 2)
         wrong = self.differences(verb, flags, roots["w"], b"" if verb == "cp" else expected.stdout, got.stdout)
@@ -221,15 +231,15 @@ class Round:
         return not wrong and os.path.isdir(self.model["w"])
 
     def removed_a_link(self, said: bytes) -> bool:
-        """Whether `cp -av` has removed a symbolic link that shoal keeps. Where hard links are near it does, even one
-        that it has just made."""
+        """Returns whether cp(1), whose -v output is `said`, has removed a symbolic link that shoal keeps. When it
+        preserves hard links, cp(1) may do that, even to a link that it has just created."""
         return b"removed " in said and any(
             os.path.islink(f"{self.real[tree]}/{name}") and not os.path.islink(f"{self.model[tree]}/{name}")
             for tree in "mx" for name in entries(self.real[tree]))
 
     def linked_a_link(self) -> bool:
-        """Whether cp(1) has written a file through a symbolic link, and then made the file's other names hard links to
-        that link. shoal makes them names of the file."""
+        """Returns whether cp(1) has written a file through a symbolic link, and then made the file's other names hard
+        links to the symbolic link. shoal makes them hard links to the file instead."""
         pairs = [(f"{self.model[tree]}/{name}", f"{self.real[tree]}/{name}") for tree in "mx"
                  for name in entries(self.model[tree])]
         return any(os.path.islink(model) and os.lstat(model).st_nlink > 1 and os.path.isfile(real) and
@@ -237,8 +247,8 @@ class Round:
 
     @staticmethod
     def order_matters(paths: list[str]) -> bool:
-        """Whether the order of a directory's names says what comes of `cp -r`: a file goes through a link to the place
-        of another, or the directory goes over one above it."""
+        """Returns whether the result of `cp -r` depends on the order in which directory entries are copied. It does if
+        a symbolic link leads two files to the same target, or if a directory is copied onto one of its ancestors."""
         copies = [(path, os.path.join(paths[-1], os.path.basename(path.rstrip("/")).replace("..", ".")))
                   for path in paths[:-1] if os.path.isdir(path)]
         for path, copy in copies:
@@ -251,7 +261,9 @@ class Round:
                    for path, copy in copies)
 
     def settle_modes(self, before: dict[str, int], merged: bool) -> None:
-        """The directories `before` keep their modes. With several sources, one may have changed another's."""
+        """Adjusts directory modes in the local twins after cp(1), where shoal is allowed to differ. Directories in
+        `before` get their old modes back. If there were several sources (`merged`), one may have changed the mode of
+        another's copy, so the other directories get the modes that shoal gave them."""
         for tree in "mx":
             for name in ["", *entries(self.model[tree])]:
                 path, real = f"{self.model[tree]}/{name}", f"{self.real[tree]}/{name}"
@@ -267,7 +279,9 @@ class Round:
         if verb in ("ls", "du"):
             expected, got = re.sub(b"/+", b"/", expected), re.sub(b"/+", b"/", got)
         if verb == "du" and any(kept[1:2] not in ((), (name,)) for name, kept in snapshot(self.model["w"]).items()):
-            if "-s" not in flags:  # the order says which of a file's names counts
+            # With hard links, du counts a file under whichever name it meets first, so compare only the end of the
+            # output.
+            if "-s" not in flags:
                 expected, got = expected.split(b"\t")[-1], got.split(b"\t")[-1]
         if verb in ("find", "du"):
             expected, got = (b"\n".join(sorted(re.split(b"[\n\0]", text))) for text in (expected, got))

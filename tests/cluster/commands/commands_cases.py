@@ -1,7 +1,7 @@
-"""Commands on files that once hit the wrong file, lost bytes or took for ever.
+"""Corner cases in which a file command could change the wrong file, lose bytes or never finish.
 
-Each case is a script for bash, with what it must print. It runs in a directory of the mount, which is $S in the
-cluster; $L is a local one.
+Each case is a bash script and the words that it must print. The script runs in a directory of the mount. $S is that
+directory as a shoal:/ path, and $L is a local directory. `s` runs shoal, and then prints "=" and its exit status.
 """
 import os
 from collections.abc import Iterator

@@ -1,6 +1,6 @@
-"""Processor time and memory of the commands on files, at one and ten times a job.
+"""Checks that the processor time and memory of the file commands grow about linearly with the size of the job.
 
-Fails if ten times the depth, width or size costs much more than ten times as much.
+Each command runs twice, the second time with ten times the tree depth, number of files or file size.
 """
 import os
 import subprocess
@@ -11,9 +11,10 @@ from command_support import Place, cluster
 from support.environment import LONG
 
 Jobs = dict[str, list[str]]
-FACTOR = 25  # between ten and its square
+FACTOR = 25  # a tenfold job may cost this many times as much: linear growth gives 10, quadratic 100
 NOISE_SECONDS, NOISE_MIB = 0.5, 16
-# Linux counts the memory of whoever forked into the peak of the child. A small program in between keeps ours out.
+# A script that runs a command and prints its processor time and peak memory. Linux includes the forking process's
+# memory in a child's peak, so the command is started from this small script instead of from the test.
 MEASURE = ("import os, sys; child = os.spawnv(os.P_NOWAIT, sys.argv[1], sys.argv[1:]);"
            "_, status, used = os.wait4(child, 0);"
            "print(used.ru_utime + used.ru_stime, used.ru_maxrss / 1024, file=sys.stderr); sys.exit(status != 0)")
@@ -49,7 +50,7 @@ def large(place: Place, mib: int) -> Jobs:
 
 
 def cost(place: Place, arguments: list[str]) -> tuple[float, float]:
-    """Seconds and MiB."""
+    """Runs shoal with `arguments`, and returns its processor time in seconds and its peak memory in MiB."""
     done = subprocess.run([sys.executable, "-S", "-c", MEASURE, place.shoal, *arguments], env=place.environment,
                           stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, check=False)
     assert done.returncode == 0, f"{arguments[0]}: {done.stderr[-500:]!r}"

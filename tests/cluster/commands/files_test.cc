@@ -1,4 +1,5 @@
-// The commands on files without a mount (tools/cli/files/), beside the coreutils on a local directory.
+// Tests the file commands that need no mount, such as `shoal ls` and `shoal cp` (tools/cli/files/). Many tests compare
+// them with the coreutils, run on a local directory.
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -15,7 +16,8 @@ std::string Replaced(std::string text, const std::string& from, const std::strin
   return text;
 }
 
-// One cluster that nobody has mounted. Each test has a directory of its own here and there, in which "t" is a tree.
+// All tests share one cluster, which is not mounted. Each test gets a local directory (`here_`) and a directory in the
+// cluster (`there_`). Both start with the same sample tree, named "t".
 class Files : public testing::Test {
  protected:
   static void SetUpTestSuite() {
@@ -37,14 +39,15 @@ class Files : public testing::Test {
     ASSERT_EQ(made.out + made.err, "");
   }
 
-  // In the test's directory, with `shoal` where a shell finds it.
+  // Runs a shell script in the test's local temporary directory, with `shoal` on the PATH.
   Outcome Run(const std::string& script) const {
     return Shell(
         "export LC_ALL=C SHOAL_CONFIG='" + cluster_->config() + "' PATH='" + Program("") + "':$PATH; " + script,
         Milliseconds(60000), own_.path());
   }
 
-  // The same command of the coreutils and of shoal, in which @ is the directory: both must say the same.
+  // Runs `command` with the local tool and as a `shoal` command, and expects the same output and exit status. An @ in
+  // `command` stands for the test's local directory or its directory in the cluster.
   void ExpectSame(const std::string& command) const {
     const Outcome local = Run(Replaced(command, "@", here_)), remote = Run("shoal " + Replaced(command, "@", there_));
     const auto neutral = [&](const std::string& text) {
@@ -55,7 +58,8 @@ class Files : public testing::Test {
     EXPECT_EQ(remote.exit, local.exit) << command;
   }
 
-  // A small file, and one with the data of three MiBs in 131, so that it takes no time; here and there.
+  // Creates the local directory `name` and copies it into the cluster. It holds a small file "a" and a sparse file "b"
+  // of 131 MiB, which has only 3 MiB of data so that it is quick to copy.
   void MakeSparseTree(const std::string& name) const {
     Outcome made = Run("mkdir " + name + " && cd " + name +
                        " && echo small >a && for at in 0 70 130; do "
@@ -65,7 +69,8 @@ class Files : public testing::Test {
     ASSERT_EQ(made.exit, 0) << made.Text();
   }
 
-  // Names, types, modes, owners, links and sizes of all that is in a local directory, and with `times` when it changed.
+  // Returns a listing of the local tree `directory`: names, types, modes, owners, links, file sizes and checksums. If
+  // `times` is set, it includes the modification times.
   std::string Tree(const std::string& directory, bool times) const {
     Outcome listed =
         Run("cd " + directory +
@@ -95,7 +100,8 @@ TEST_F(Files, CopiesKeepEverything) {
     EXPECT_EQ(Run("cd here/owned && stat -c '%n %F %u:%g %a %t,%T' *").out,
               Run("cd here/t && stat -c '%n %F %u:%g %a %t,%T' *").out);
   }
-  // What is in it, into a directory that exists; within the cluster; one file under another name.
+  // Three more kinds of copy: a directory's contents into an existing directory, a tree within the cluster, and one
+  // file to a new name.
   EXPECT_EQ(Run("mkdir merged && shoal cp -r " + there_ + "/t/. merged").exit, 0);
   EXPECT_EQ(Tree("merged", true), Tree("expected", true));
   EXPECT_EQ(Run("shoal cp -r " + there_ + "/t " + there_ + "/t2 && shoal cp -r " + there_ + "/t2 .").exit, 0);
@@ -179,8 +185,8 @@ TEST_F(Files, StandardInputAndOutput) {
                       "shoal cat " +
                       file + " | cmp - data && shoal ls " + there_);
   EXPECT_EQ(piped.exit, 0) << piped.Text();
-  EXPECT_EQ(piped.out, "piped\nt\n");  // and no parts
-  // As long as the reader wants it.
+  EXPECT_EQ(piped.out, "piped\nt\n");  // no temporary file is left
+  // `shoal cat` must end when the reader closes the pipe early.
   EXPECT_EQ(Run("shoal cat " + file + " | head -c 4 | wc -c").out, "4\n");
 }
 
@@ -191,7 +197,7 @@ TEST_F(Files, PathsAndMachines) {
     EXPECT_EQ(Run("shoal cat " + prefix + name + "/t/b.txt").out, "no newline") << prefix;
     EXPECT_EQ(Run("shoal stat " + prefix + name + "/t/b.txt").exit, 0) << prefix;
   }
-  // It is one cluster, whatever it is called.
+  // shoal://ADDRESS/ and shoal:/ name the same cluster here, so `shoal mv` must move files between the two forms.
   EXPECT_EQ(Run("shoal mv shoal://" + meta + "/" + name + "/t/b.txt shoal:///" + name + "/b && shoal mv shoal:/" +
                 name + "/b shoal://" + meta + "/" + name + "/t/b.txt")
                 .exit,
@@ -212,7 +218,8 @@ TEST_F(Files, PathsAndMachines) {
   EXPECT_EQ(listed["errors"][0]["code"], "NOT_FOUND") << listed.dump();
 }
 
-// Killed when it writes the last MiB.
+// A copy that is run again resumes where it stopped. A file size limit of 100 MiB kills the first run when it writes
+// the last MiB of the sparse file, at offset 130 MiB.
 TEST_F(Files, GoesOnWhereItWasInterrupted) {
   ASSERT_NO_FATAL_FAILURE(MakeSparseTree("big"));
   const std::string copy = "shoal cp -r --jobs 1 --json " + there_ + "/big back";
@@ -222,24 +229,27 @@ TEST_F(Files, GoesOnWhereItWasInterrupted) {
   EXPECT_EQ(again.exit, 0) << again.Text();
   auto told = nlohmann::json::parse(again.out, nullptr, false);
   EXPECT_EQ(told["files_already_copied"], 1) << again.Text();
-  EXPECT_EQ(told["bytes"], 2 << 20) << again.Text();  // the first segment was there
+  EXPECT_EQ(told["bytes"], 2 << 20) << again.Text();  // the data in the first 64 MiB is not copied again
   EXPECT_EQ(Tree("back", true), Tree("big", true));
   EXPECT_EQ(Run("ls -A back; ls -A | grep shoal").out, "a\nb\n");
   EXPECT_LT(std::stoi(Run("du -k back/b").out), 4000) << "the holes were filled";
-  // Nor is a part of a file that has changed since.
+  // A partial copy must not be resumed if its source has changed since.
   EXPECT_GT(Run("ulimit -c 0; ulimit -f 102400; shoal cp " + there_ + "/big/b one").exit, 128);
   EXPECT_EQ(Run("touch big/b && shoal cp big/b " + there_ + "/big/b && shoal cp " + there_ +
                 "/big/b one && cmp big/b one && ls -A | grep shoal")
                 .out,
             "");
-  // Nothing is left to go on with: a file that looks the same is copied again.
+  // The earlier copy has finished, so this run resumes nothing. It must copy a changed file even though its size and
+  // modification time are the same.
   EXPECT_EQ(Run("printf 'smaLL\\n' >new && touch -r big/a new && cp -p new big/a && shoal cp -r big/. " + there_ +
                 "/big && shoal cat " + there_ + "/big/a")
                 .out,
             "smaLL\n");
 }
 
-// Names, sizes and times are there, and some of the bytes are not. The mark says that the machine was started since.
+// After a power cut, an interrupted copy may have the right names, sizes and times but wrong bytes, so the next run
+// must compare the contents. The test fakes this: it damages the copies, and rewrites cp's marker file so that the
+// machine seems to have rebooted.
 TEST_F(Files, ComparesWhatWasCopiedBeforeAPowerCut) {
   ASSERT_NO_FATAL_FAILURE(MakeSparseTree("cut"));
   const std::string copy = "shoal cp -r --jobs 1 " + there_ + "/cut after";

@@ -1,4 +1,4 @@
-"""The rarer system calls do to a coded file what they do to a local one."""
+"""Less common system calls must have the same effect on an erasure-coded file as on a local file."""
 
 import ctypes
 import fcntl
@@ -10,7 +10,7 @@ from collections.abc import Callable
 from support.cluster_site import MIB, Site, content, write
 
 DATA = content(MIB + 4097)
-PUNCH_HOLE = 3  # with FALLOC_FL_KEEP_SIZE
+PUNCH_HOLE = 3  # FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE
 
 
 def store_in_mapping(fd: int) -> None:
@@ -51,7 +51,7 @@ class Calls(unittest.TestCase):
                 write(site.top / name, DATA)
                 write(there / name, DATA)
                 files[name] = [site.enter_context((top / name).open("r+b")) for top in (site.top, here)]
-                os.pread(files[name][1].fileno(), 1, 0)  # the mount learns of the replicas
+                os.pread(files[name][1].fileno(), 1, 0)  # makes the mount cache the replica locations before coding
             site.code(there, "2+2")
             for name, (local, coded) in files.items():
                 with self.subTest(name), open(there / name, "rb") as reader:

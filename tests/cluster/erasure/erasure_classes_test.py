@@ -1,4 +1,4 @@
-"""Classes of chunkservers: their labels, and how data moves between them."""
+"""Tests chunkserver classes, such as "ssd" and "hdd": how servers are labelled, and how data moves between classes."""
 
 import unittest
 
@@ -71,7 +71,8 @@ class Classes(unittest.TestCase):
 
             write(mount / "plain/file", data[:10])
             reaches(plain, ["ssd"] * 3)
-            # Writes and repairs spill, and move back.
+            # While a class has too few live servers, writes and repairs must use the other class. The data must move
+            # back when the servers return.
             down = site.chunkservers[0], site.chunkservers[-1]
             site.kill(*down)
             site.put("shoal:/plain/new", data)
@@ -81,7 +82,8 @@ class Classes(unittest.TestCase):
             site.restart(*down)
             reaches(plain, ["ssd"] * 3)
             reaches(coded, ["hdd"] * 4)
-            # The only server of a second rack keeps a copy, whatever its class.
+            # Spreading over racks matters more than the class: the only server in a second rack keeps its copy,
+            # although it is an SSD and the chunk belongs on HDDs.
             site.run("rack", down[0], "b")
             done = site.command(("policy", "apply", plain, "--wait"), 90)
             self.assertEqual(classes(site, plain), ["hdd", "hdd", "ssd"], done.stdout + done.stderr)

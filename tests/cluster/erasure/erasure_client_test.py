@@ -1,4 +1,4 @@
-"""Coded files as programs see them through mounts."""
+"""Tests reading and changing erasure-coded files through mounts."""
 
 import os
 import pathlib
@@ -15,7 +15,7 @@ DATA = content(3 * MIB + 12345)
 
 
 def edges(path: pathlib.Path) -> list[int]:
-    """Where data begins and ends, in a file that ends with data."""
+    """Returns 0, followed by the offsets at which each range of data begins and ends. The file must end with data."""
     found = [0]
     with open(path, "rb") as file:
         while found[-1] < path.stat().st_size:
@@ -25,7 +25,7 @@ def edges(path: pathlib.Path) -> list[int]:
 
 
 def uncached(path: pathlib.Path, offset: int = 0, size: int = len(DATA)) -> bytes:
-    """Past the kernel's pages, by the locations that the mount knows."""
+    """Reads after dropping the file's pages from the kernel's cache. The mount may still use cached chunk locations."""
     with open(path, "rb") as file:
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
         return os.pread(file.fileno(), size, offset)
@@ -72,7 +72,9 @@ class CodedFiles(unittest.TestCase):
         wanted = bytearray(DATA)
         for turn in range(4):
             self.code()
-            if turn % 2:  # both learn of the parts; otherwise they still know the replicas
+            # On odd turns, chmod makes both mounts fetch the locations of the new parts. On even turns, they still have
+            # the outdated locations of the replicas.
+            if turn % 2:
                 os.chmod(self.here, 0o600)
                 os.chmod(self.there, 0o644)
             self.assertTrue(uncached(self.here) == uncached(self.there) == wanted)
@@ -87,13 +89,16 @@ class CodedFiles(unittest.TestCase):
             self.assertTrue(uncached(self.here) == uncached(self.there) == wanted)
 
     def test_replicas_serve_no_reads_once_the_chunk_is_coded(self) -> None:
-        """Their files stay for some seconds, in which a writer may thaw and change the chunk."""
+        """After coding, the old replica files stay on disk for some seconds. They must refuse reads, because a writer
+        may change the chunk in that time."""
         self.site.run("policy", "set", self.path, "--code=4+2", "--after=1d", "--wait")
-        # A mount keeps the locations of a closed file for only 30 s, and a busy cluster may code it later.
+        # Keep the file open, so that the mount keeps the replica locations. It forgets those of a closed file after 30
+        # s, and coding may take longer on a busy machine.
         self.enterContext(open(self.there, "rb"))
         self.assertTrue(uncached(self.there) == DATA)
         self.site.apply(self.path)
-        # The replicas are told only when the new record is durable.
+        # The replicas are told to refuse reads only once the chunk's new record is durable, so wait for the end of the
+        # conversion.
         await_that("the conversion ends", lambda: "its conversion is running" not in self.site.run("why", self.path))
         self.assertTrue(uncached(self.there) == DATA)
         refusal = f"chunk {self.site.chunks(self.path)[0]['chunk_hex']} could not be read"

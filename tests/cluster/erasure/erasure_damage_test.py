@@ -1,4 +1,5 @@
-"""Several faults at once: what is known of bad parts stays true, and nothing is given up that may come back."""
+"""Tests erasure-coded chunks under several faults at once. The metaserver must keep track of which parts are bad, and
+must not declare data lost while a server or disk that has it may come back."""
 
 import contextlib
 import os
@@ -11,7 +12,7 @@ from support.wait import await_that, holds_within
 
 
 class Damage(unittest.TestCase):
-    """2+2 on four machines."""
+    """Each test starts with one file, coded as 2 data and 2 parity parts on four chunkservers."""
 
     def setUp(self) -> None:
         self.site = site = self.enterContext(Site(4, settings={"grace": "1s"}))
@@ -45,8 +46,8 @@ class Damage(unittest.TestCase):
 
     def test_parts_that_can_be_read_again_count_again(self) -> None:
         site = self.site
-        site.kill(self.holders[4])  # so that none is rebuilt
-        for number in (1, 2, 3):  # a running server refuses a file that was exchanged
+        site.kill(self.holders[4])  # so that the three parts that fail below can't be rebuilt
+        for number in (1, 2, 3):  # swap each file for a copy, which a running chunkserver refuses to read
             (site.top / "other").write_bytes(self.files[number].read_bytes())
             (site.top / "other").rename(self.files[number])
         site.shoal("scrub", "--wait=0s")
@@ -61,7 +62,7 @@ class Damage(unittest.TestCase):
             site.configure(name, {"scrub-rate": "0"})
         site.restart(*site.chunkservers)
         falsify(site, 4)
-        site.run("drain", server)  # so that no server takes a new part
+        site.run("drain", server)  # leaves no server that could store a replacement for the wrong part
         self.assertEqual([one["what"] for one in site.ask("scrub", "--wait=0s")["findings"]], ["different"])
         site.restart("metaserver")
         site.run("undrain", server)
@@ -87,7 +88,9 @@ class Damage(unittest.TestCase):
         site.shoal("scrub", "--wait=0s")
         site.restart(*spares)
         holds_within(20, lambda: not set(servers) & set(site.parts(FILE).values()))
-        with contextlib.suppress(OSError):  # a thaw must fail unless it finds every block
+        # This write turns the chunk back into replicas. That may fail here, and must fail unless every block can be
+        # read.
+        with contextlib.suppress(OSError):
             write(site.new_mount("--timeout=5s") / "cold", DATA[8192:12288], 8192)
         site.stop(*servers)
         for server in servers:

@@ -1,4 +1,4 @@
-"""The frozen store with parts opens whole (../formats/README.md)."""
+"""Checks that this build can read and change a stored cluster with erasure-coded files (../formats/README.md)."""
 
 import os
 import pathlib
@@ -30,7 +30,7 @@ class Formats(unittest.TestCase):
             self.assertEqual(site.shapes("shoal:/cold/new"), ["2+2"])
 
             parts = site.parts("shoal:/cold/file")
-            site.kill(parts[1], parts[2])  # only the stored parity is left
+            site.kill(parts[1], parts[2])  # leaves only the two parity parts from the archive
             write(site.new_mount() / "cold/file", b"new")
             self.assertTrue(site.read("shoal:/cold/file") == b"new" + DATA[3:])
             self.assertTrue(site.read("shoal:/cold/.snapshots/one/file") == DATA)

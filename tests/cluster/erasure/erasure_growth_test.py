@@ -1,4 +1,4 @@
-"""Coded files while a cluster grows, shrinks and fills up."""
+"""Tests erasure-coded files while a cluster grows, shrinks and fills up."""
 
 import collections
 import errno
@@ -24,7 +24,8 @@ def disk_bytes(site: Site) -> int:
 
 class Growth(unittest.TestCase):
     def check(self, site: Site, files: dict[str, bytes], shape: str) -> None:
-        """No command hurries the sweep."""
+        """Waits until all `files` have the code `shape` ("" for replicas), then checks their contents and runs fsck. It
+        runs no `policy apply`, so the metaserver must convert them by itself."""
         reached = holds_within(120, lambda: all(site.shapes(path) == [shape] for path in files))
         self.assertTrue(reached, f"{shape}: {site.shoal('policy', 'show').stdout}")
         for path, data in files.items():
@@ -123,7 +124,7 @@ class Growth(unittest.TestCase):
             files = fill(site, 6, 8 * MIB)
             site.code("shoal:/", "2+2")
             site.await_nothing_left_over(*files)
-            for i in range(4):  # more than three copies can hold
+            for i in range(4):  # add so much data that three servers can't hold three copies of it all
                 files[f"shoal:/more-{i}"] = content(8 * MIB, i)
                 site.put(f"shoal:/more-{i}", files[f"shoal:/more-{i}"])
             site.apply("shoal:/")

@@ -1,4 +1,4 @@
-"""Disks that neither answer nor fail, as frozen file systems do, under coded, shared and plain chunks."""
+"""Tests writes to erasure-coded, cloned and ordinary files while a chunkserver's disk hangs, simulated by fsfreeze."""
 
 import concurrent.futures
 import contextlib
@@ -21,11 +21,12 @@ def run(*words: object) -> None:
 
 @unittest.skipUnless(os.geteuid() == 0, "loop devices need root")
 class HungDisks(unittest.TestCase):
-    """Three machines, so that every write needs each."""
+    """Uses only three chunkservers, so that each test file has a replica or part on the server whose disk hangs."""
 
     def setUp(self) -> None:
         self.writers = self.enterContext(concurrent.futures.ThreadPoolExecutor(8))
-        # Equal capacities, or beside large disks the victim's small one would get no new chunk.
+        # Give all servers the same capacity. Otherwise the victim's small loop device would get no new chunks, because
+        # the other servers have far more room.
         site = Site(3, capacity="4GiB", settings={"disk-timeout": "5s", "grace": "10min"})
         self.site = self.enterContext(site)
         self.victim = site.chunkservers[0]
@@ -62,7 +63,8 @@ class HungDisks(unittest.TestCase):
         return server["state"], " ".join(disk["state"] for disk in server["disks"])
 
     def rewrite(self, name: str) -> concurrent.futures.Future[subprocess.CompletedProcess[bytes]]:
-        """By another process: each child of this one would close the file, which may wait for the write."""
+        """Starts overwriting the first MiB of the file with dd. If the test had the file open itself, each command that
+        it starts would close the inherited descriptor, and could block there until the write ends."""
         line = ["dd", f"of={self.mount / name}", "bs=1M", "iflag=fullblock", "conv=notrunc,fsync", "status=none"]
         return self.writers.submit(lambda: subprocess.run(line, input=NEW, check=True))
 
@@ -131,6 +133,7 @@ class HungDisks(unittest.TestCase):
 
     def test_a_hang_is_noticed_without_a_write(self) -> None:
         with self.hung():
-            (self.mount / "folder").mkdir()  # chunkservers keep a note of how far the metadata is
+            # A metadata change is enough: each chunkserver records the last durable metadata transaction on its disk.
+            (self.mount / "folder").mkdir()
             await_that("it is noticed", lambda: "DISK_HUNG" in checks(self.site))
         self.site.await_sound()

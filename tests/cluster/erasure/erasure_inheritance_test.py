@@ -1,4 +1,5 @@
-"""Files inherit the same policies when their creation is replayed, and after a standby has taken over."""
+"""New files must inherit the right storage policy even when the client replays their creation after a power cut, and
+after a standby metaserver has taken over."""
 
 import os
 import pathlib
@@ -41,9 +42,11 @@ class Inheritance(unittest.TestCase):
         with Site(4, settings={"sync-interval": "1h"}) as site:
             power, mount = Power(site), site.new_mount()
             set_policies(site, mount)
-            for folder in map(str, range(20)):  # until no sync of the metaserver's own has come before the cut
+            # Repeat until a power cut really loses the creations. The metaserver may happen to sync them first.
+            for folder in map(str, range(20)):
                 create(mount, folder)
-                os.setxattr(mount, "user.mark", b"")  # is answered after the creations, which were asynchronous
+                # The creations are asynchronous. This call returns only after the metaserver has executed them.
+                os.setxattr(mount, "user.mark", b"")
                 site.kill("metaserver")
                 self.assertTrue(power.tell("metaserver", "cut", "none", "1"))
                 site.restart("metaserver")

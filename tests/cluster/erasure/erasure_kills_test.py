@@ -1,4 +1,7 @@
-"""Kills and power cuts at the fault points of coded chunks: a sample that follows SHOAL_SEED, or all with SHOAL_LONG."""
+"""Kills servers and cuts their power at fault points in the conversion and repair of erasure-coded chunks.
+
+With SHOAL_LONG set, every fault point is tried. Otherwise SHOAL_SEED picks a sample.
+"""
 
 import random
 import shutil
@@ -49,7 +52,7 @@ def write_after_a_crash(trial: KillTrial, leave_out: str) -> None:
     struck = trial.strike(Point("convert:built", "metaserver", ()), CODE, "metaserver", leave_out)
     assert struck
     trial.check_forms()
-    site.kill("chunkserver-1")  # so that the writer comes before the next attempt
+    site.kill("chunkserver-1")  # with a server down, the coding can't be retried before the write below
     site.start("metaserver")
     struck[1].wait()
     trial.change(struck[0])
@@ -74,7 +77,8 @@ def lose_a_target(trial: KillTrial, leave_out: str) -> None:
     trial.run(Point("build:filled", "chunkserver", ()), CODE)
 
 
-# What can be left out, the trial that needs it, and how that fails without.
+# Each entry has a safeguard that a test can switch off, a scenario that needs it, and the assertion message with which
+# that scenario must fail without it.
 RULES: list[tuple[str, Callable[[KillTrial, str], None], str]] = [
     ("convert:cancel", write_during_coding, "the writer has waited"),
     ("convert:intent", write_after_a_crash, "a version has two forms"),

@@ -1,4 +1,4 @@
-"""Coded files on a full cluster, and for clients with keys of their own."""
+"""Tests erasure-coded files on a full cluster, and with client keys that have restricted rights."""
 
 import contextlib
 import errno
@@ -32,7 +32,7 @@ class Limits(unittest.TestCase):
                 for number in itertools.count():
                     write(mount / f"ballast-{number}", DATA)
             before = site.chunks(file)
-            with open(file, "r+b", buffering=0) as opened:  # the call itself fails, not a later close
+            with open(file, "r+b", buffering=0) as opened:  # pwrite itself must fail, not a later close
                 for offset in (0, len(data)):
                     self.assertRaisesRegex(OSError, "No space", os.pwrite, opened.fileno(), b"new", offset)
             self.assertEqual(site.chunks(file), before)
@@ -59,7 +59,8 @@ class Limits(unittest.TestCase):
             for name in growths:
                 site.put(f"shoal:/{name}", data)
                 site.code(f"shoal:/{name}", "2+2")
-                site.await_nothing_left_over(*mount.iterdir())  # there is no room for the former copies of all
+                # The old replicas of all these files would not fit at once.
+                site.await_nothing_left_over(*mount.iterdir())
             growths["cloned"] = 20 * MIB
             with self.assertRaisesRegex(OSError, os.strerror(errno.ENOSPC)):
                 for number in itertools.count():
@@ -70,7 +71,7 @@ class Limits(unittest.TestCase):
                 self.assertTrue(file.read() == site.read(f"shoal:/{name}") == data[: MIB + 5])
             for ballast in mount.glob("ballast-*"):
                 ballast.unlink()
-            for name, offset in growths.items():  # what was cut off is zeros
+            for name, offset in growths.items():  # grow each file again: the bytes that were cut off must read as zeros
 
                 def has_grown(file: int = files[name].fileno(), offset: int | None = offset) -> bool:
                     with contextlib.suppress(OSError):

@@ -1,4 +1,5 @@
-"""An administrator's ordinary mistakes with policies and classes, and the advice that follows them."""
+"""Tests an administrator's common mistakes with storage policies and server classes, and the advice that shoal
+gives."""
 
 import time
 import unittest
@@ -57,7 +58,9 @@ class Typing(unittest.TestCase):
 
     def test_apply_outside_the_hours(self) -> None:
         site, hour = self.site, time.localtime().tm_hour
-        for name in "ab":  # more than is converted while the balancer looks for moves
+        # Add files, so that converting them takes longer than the balancer's search for moves. `rebalance start` must
+        # let all conversions finish, although it is outside the allowed hours.
+        for name in "ab":
             site.put(f"{self.top}/{name}", DATA)
         site.run("rebalance", "set", "--rate=1MiB/s", f"--window={(hour + 3) % 24:02}:00-{(hour + 4) % 24:02}:00")
         self.addCleanup(site.run, "rebalance", "set", "--rate=64MiB/s", "--window=always")
@@ -75,7 +78,7 @@ class Machines(unittest.TestCase):
             site.put("shoal:/file", DATA)
             site.code("shoal:/")
             site.put("shoal:/later", DATA)
-            site.restart("metaserver")  # its log becomes a table
+            site.restart("metaserver")  # makes LevelDB write its log into a table file, which is zeroed below
             table = max(site.folder.glob("metaserver/db/*.ldb"))
             site.run("meta", "backup", site.top / "backup")
             site.apply("shoal:/later")

@@ -1,4 +1,5 @@
-"""Where coded data is and how much fits, as status, df, safe-to-stop and the libraries' Locate tell it."""
+"""Tests what status, df, safe-to-stop and the library's Locate report about the location of erasure-coded data and the
+room for it."""
 
 import importlib
 import os
@@ -13,7 +14,7 @@ DATA = content(3 * MIB)
 
 
 class FiveMachines(unittest.TestCase):
-    """The first has two chunkservers."""
+    """Six chunkservers on five machines: the first two chunkservers share a machine."""
 
     site: Site
 
@@ -36,7 +37,8 @@ class FiveMachines(unittest.TestCase):
         for server in site.chunkservers[2:]:
             site.run("class", server, "hdd")
         for flags, code, servers in [
-            ("--code 4+2", "3+2", 3),  # a machine takes one part, however large it is
+            # A machine stores one part of a chunk however many servers it has, so only five servers count: 5 * 3/5 = 3.
+            ("--code 4+2", "3+2", 3),
             ("--cold hdd", "2+2", 2),
             ("--code none", None, 4 / 3),
         ]:

@@ -1,4 +1,4 @@
-"""`shoal policy`, and the sweep that follows it."""
+"""Tests `shoal policy`, and the metaserver's background sweep that converts chunks to match their policies."""
 
 import json
 import os
@@ -20,7 +20,8 @@ def waits(site: Site, *path: object) -> list[str]:
 
 
 class SixMachines(unittest.TestCase):
-    """With the default of ten minutes between sweeps, so each case also shows that one begins at once."""
+    """Keeps the default of ten minutes between the metaserver's sweeps for chunks to convert. So these tests also show
+    that a policy command starts a sweep at once."""
 
     site: Site
     mount: pathlib.Path
@@ -74,7 +75,7 @@ class SixMachines(unittest.TestCase):
         write(self.file, DATA)
         with open(self.top / "small", "wb", buffering=0) as small:
             small.write(b"small")
-            # Else the command's process closes the file, which starts to write it out.
+            # pass_fds keeps the file open in the child. Closing it there would make the mount flush the buffered bytes.
             done = subprocess.run([self.site.programs / "shoal", "policy", "set", self.top, "--code", "4+2",
                                    "--recursive", "--dry-run", "--json"], pass_fds=[small.fileno()],
                                   capture_output=True, check=True)

@@ -1,4 +1,4 @@
-"""Which work goes first, and how much of it a server does at once."""
+"""Tests the order of repairs and conversions, and how many parts a chunkserver rebuilds at once."""
 
 import re
 import unittest
@@ -14,7 +14,9 @@ class Priority(unittest.TestCase):
     def test_the_weakest_chunks_go_first_two_at_a_time_and_conversions_last(self) -> None:
         with Site(4, settings={"grace": "1s", "copy-rate": "2MiB/s"}) as site:
             mount = site.new_mount()
-            # The weak ones get the higher ids, and all together are more than the repairer takes up at once.
+            # Losing a server leaves the "weak" 3+1 chunks without redundancy, so they must be repaired first. They are
+            # created after the "strong" ones, so that id order would be wrong, and there are more chunks than the
+            # repairer starts at once.
             for name, count, shape in ("strong", 10, "2+2"), ("weak", 4, "3+1"), ("later", 1, "none"):
                 (mount / name).mkdir()
                 for i in range(count):
@@ -33,7 +35,8 @@ class Priority(unittest.TestCase):
             building = set()
 
             def rebuilt() -> bool:
-                # Only parts have a dot: a slow disk also has the files of its probes there.
+                # Count the parts being built in tmp/. Only their names have a dot; the other files there are disk
+                # probes.
                 building.add(sum(file.match(f"{spare}/tmp/*.*") for file in site.files_on_disks()))
                 return site.metric("metaserver", REBUILT) == 14
 

@@ -1,4 +1,5 @@
-"""Random changes through two mounts match a local file system, while chunks are coded at once and servers die."""
+"""Makes the same random changes through two mounts and on a local file system, and compares the results. Meanwhile
+chunks are erasure-coded as soon as possible, and servers are killed and restarted."""
 
 import collections
 import ctypes
@@ -17,14 +18,14 @@ from support.environment import LONG, SEED
 from support.wait import holds_within
 
 STEPS = int(os.environ.get("SHOAL_CHANGES", 1500 if LONG else 40))
-SPAN = 3 * MIB  # of a file, in which it is changed
-BASES = {"a": 0, "b": 0, "c": 0, "d": 0, "across": CHUNK - SPAN // 2}  # where that begins
+SPAN = 3 * MIB  # length of the range of each file in which changes are made
+BASES = {"a": 0, "b": 0, "c": 0, "d": 0, "across": CHUNK - SPAN // 2}  # offset of the changed range in each file
 PUNCH_HOLE_KEEP_SIZE = 3
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 def span_of(path: pathlib.Path) -> tuple[int, bytes]:
-    """The size, and all that may be no hole."""
+    """Returns the file's size, and its bytes from its offset in BASES to the end. Everything before that is a hole."""
     with open(path, "rb", buffering=0) as file:
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
         file.seek(BASES[path.name])
@@ -52,7 +53,7 @@ def change(path: pathlib.Path, kind: str, at: int, data: bytes, sync: bool) -> N
 
 
 class Changes:
-    """The local folder has the same names as a mount, those of snapshots included."""
+    """Applies random changes to the cluster and to a local directory that mirrors it, including its .snapshots."""
 
     def __init__(self, site: Site) -> None:
         self.site, self.chance, self.local = site, random.Random(SEED), site.top / "local"
@@ -74,7 +75,8 @@ class Changes:
         return done.returncode == 0 and any(chunk.get("code") for chunk in json.loads(done.stdout)["chunks"])
 
     def insist(self, done: pathlib.Path, *words: str) -> None:
-        """A command may give up while the metaserver is down."""
+        """Repeats a shoal command until it succeeds or the path `done` exists. A command may fail while the metaserver
+        is down, and still have taken effect."""
         assert holds_within(120, lambda: self.site.shoal(*words).returncode == 0 or done.exists()), words
 
     def snapshot(self, name: str) -> None:
@@ -127,7 +129,8 @@ class Random(unittest.TestCase):
         with Site(7, settings={"policy-every": "500ms", "grace": "3s"}) as site:
             changes, chance = Changes(site), random.Random(SEED)
             site.code("shoal:/", after="0")
-            # A process that has files open in a mount can't start a server, which would close them.
+            # Make the changes in a separate process. If this one had files open in a mount, starting a server would
+            # close the inherited descriptors, which can block until that server is up.
             worker = multiprocessing.get_context("fork").Process(target=changes.run)
             worker.start()
             site.callback(worker.kill)

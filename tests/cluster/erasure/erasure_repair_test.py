@@ -1,4 +1,5 @@
-"""Parts that are damaged, missing or on dead machines are made anew, and what can't be is neither hidden nor deleted."""
+"""Tests the repair of erasure-coded chunks. Parts that are damaged, missing or on dead servers must be rebuilt. If that
+is impossible, the loss must be reported and the remaining parts kept."""
 
 import itertools
 import os
@@ -17,7 +18,7 @@ REBUILT = "shoal_metaserver_rebuilt_parts_total"
 
 
 class Repair(unittest.TestCase):
-    """4+2 on seven machines: one is free."""
+    """Each test starts with one file coded as 4+2 on seven chunkservers, so that one server (`free`) has no part."""
 
     site: Site
 
@@ -72,7 +73,8 @@ class Repair(unittest.TestCase):
 
     def test_m_machines_go_and_one_is_free(self) -> None:
         site = self.site
-        # The first to be found dead gets the free machine, and a reset connection delays that until the lease ends.
+        # The free server gets the part of whichever server is declared dead first, and declaring that can take until
+        # the server's lease expires. So wait for the first death before causing the second.
         gone = self.kill_holders(2)
         await_that("it is dead", lambda: any(one["state"] == "dead" for one in site.ask("servers")["servers"]))
         self.kill_holders(5)
@@ -104,7 +106,8 @@ class Repair(unittest.TestCase):
         self.assertEqual(self.replaced(), set())
         self.assertTrue(all(file.exists() for file in self.files.values()))
         site.restart(*gone)
-        if not LONG:  # else the reader has had time to find the damage
+        # A read must find the damage to trigger the repair. In a long run, the earlier can_read has had time for that.
+        if not LONG:
             site.read(FILE)
         self.await_rebuilt(1)
 

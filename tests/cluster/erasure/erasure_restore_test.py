@@ -1,6 +1,8 @@
-"""Backups from before and during coding, moving, thawing and widening restore whole.
+"""Tests restoring metadata backups that were taken before or while chunks were erasure-coded, moved, turned back into
+replicas or recoded with more parts. Every file must be intact afterwards.
 
-One history is played, with backups on the way. Each case restores one of them over the disks as the history left them.
+History makes these changes once, and takes the backups along the way. Each test of Restore then restores one backup,
+with the chunkservers' disks as History left them.
 """
 
 import shutil
@@ -30,7 +32,7 @@ class History:
         self.convert("coded", "4+2", "coding")
         for name in ("widened", "thawed", "written", "recoded"):
             site.code(path(name), "2+2")
-        self.backup("after")  # with the orders to drop the replicas
+        self.backup("after")  # this backup still has the pending orders to delete the old replicas
         self.convert("widened", "4+2", "widening")
         self.convert("thawed", "none", "thawing")
         mount = site.new_mount()
@@ -50,7 +52,8 @@ class History:
         self.site.run("meta", "backup", self.site.top / f"{name}.backup")
 
     def backup_during(self, name: str, *command: str) -> None:
-        """The pace keeps the work going for some seconds."""
+        """In a long run only: starts `command`, and takes the backup `name` while its transfers are under way. A low
+        rate limit makes them last for some seconds."""
         site = self.site
         if not LONG:
             return
@@ -66,7 +69,8 @@ class History:
         self.site.code(path(name), shape)
 
     def move_parts(self) -> None:
-        """More than m of them, each to the server that the last one has left."""
+        """Moves three parts of the file "coded" to other servers, one after another. That is more than its two parity
+        parts could make up for if a restore missed the moves."""
         for number in (1, 2, 5):
             server = self.site.parts(path("coded"))[number]
             if number == 1:
@@ -75,7 +79,8 @@ class History:
             self.site.run("undrain", server)
 
     def interrupt_coding(self) -> None:
-        """Leaves the replicas, and one part less than k of a newer version."""
+        """Kills the metaserver while it codes a file as 4+2, and stops all servers. The disks keep the file's replicas
+        and three parts with a newer version, one too few to decode."""
         site = self.site
         before, name = site.files_on_disks(), site.chunks(path("interrupted"))[0]["chunk_hex"]
         site.restart("metaserver", SHOAL_TEST_KILL_AT="convert:built")
@@ -84,7 +89,8 @@ class History:
         site.shoal("policy", "apply", path("interrupted"))
         await_that("the metaserver is killed", lambda: not site.pid("metaserver"))
         site.stop(*site.servers)
-        parts = sorted(file for file in site.files_on_disks() - before if file.stem == name)  # other chunks may move
+        # Filter by chunk: others may have moved.
+        parts = sorted(file for file in site.files_on_disks() - before if file.stem == name)
         assert len(parts) == 6, parts
         self.left_over = parts[:3]
         for part in parts[3:]:
@@ -109,7 +115,7 @@ class Restore(unittest.TestCase):
         site.run("meta", "restore", site.top / f"{backup}.backup", "--to", site.folder / "metaserver", "--move-aside")
         site.configure("metaserver", {"grace": "2s" if late else "10m"})
         site.restart("metaserver", **environment)
-        site.run("policy", "pause")  # or the policies of the backup would undo the later shapes
+        site.run("policy", "pause")  # otherwise the backup's policies would convert the chunks back
         site.restart(*(name for name in site.chunkservers if name not in late))
         await_that("the servers have told", lambda: not site.ask("meta", "unknown")["waiting_for"])
 

@@ -1,4 +1,4 @@
-"""What status, health, fsck, stat, why, df, scrub, safe-to-stop and the metrics say of coded chunks."""
+"""Tests what status, health, fsck, stat, why, df, scrub, safe-to-stop and the metrics report about coded chunks."""
 
 import unittest
 
@@ -8,7 +8,8 @@ from support.wait import await_that
 FILE = "shoal:/cold"
 DATA = content(2 * MIB)
 TABLE_OFFSET = 12 << 10
-SEAL_OWNER = slice(TABLE_OFFSET + 4088, TABLE_OFFSET + 4091)  # ties the first page of the table to its file
+# The three bytes in the first page of a part's checksum table that identify the part to which the page belongs.
+SEAL_OWNER = slice(TABLE_OFFSET + 4088, TABLE_OFFSET + 4091)
 
 
 def states(site: Site) -> list[str]:
@@ -24,7 +25,8 @@ def checks(site: Site) -> set[str]:
 
 
 def falsify(site: Site, part: int) -> None:
-    """It gets the data and checksums of the part before it, so it looks good by itself."""
+    """Overwrites part number `part` with the data and checksums of the previous part. The result passes its own
+    checksums, so only a comparison with the rest of the chunk can show that it is wrong."""
     server, file, other = site.parts(FILE)[part], site.part_file(FILE, part), site.part_file(FILE, part - 1)
     site.stop(server)
     with open(other, "rb") as source, open(file, "rb") as own:
@@ -48,7 +50,7 @@ class OneFile(unittest.TestCase):
         cls.site = cls.enterClassContext(Site(capacity="1G", settings={"grace": "1h", "policy-every": "500ms"}))
         cls.site.put(FILE, DATA)
         cls.site.code("shoal:/")
-        cls.site.run("policy", "pause")  # the shape stays, whatever the cases do to the servers
+        cls.site.run("policy", "pause")  # keeps the file coded as 4+2, whatever the tests do to the servers
 
     def setUp(self) -> None:
         self.site.await_well()
@@ -88,7 +90,7 @@ class OneFile(unittest.TestCase):
                 return rows == [(3, 3 - down), (6, 6 - down)]
 
             await_that("the count", counted)
-        site.run("sync", seconds=30)  # parts have nothing to sync
+        site.run("sync", seconds=30)  # must not wait for the stopped servers: parts never need a sync
 
     def test_scrub_finds_damaged_and_wrong_parts(self) -> None:
         falsify(self.site, 6)
@@ -129,7 +131,8 @@ class Restored(unittest.TestCase):
             self.assertEqual(site.read(FILE), DATA)
 
             site.stop(*site.chunkservers[:3])
-            # One that has left an answer unread resets its connection, and can be removed only after its lease.
+            # `remove` needs the servers to count as dead. A server that exits with unread data resets its connection,
+            # and then counts as dead only when its lease has expired.
             await_that("all are dead", lambda: sum(s["state"] == "dead" for s in site.ask("servers")["servers"]) == 3)
             for server in site.chunkservers[:3]:
                 await_state(site, "unavailable")

@@ -1,4 +1,5 @@
-"""A server dies at a fault point while a chunk changes its form. An AssertionError says which promise was broken."""
+"""Kills a server at a fault point while a chunk is converted between replicas and erasure-coded parts, or a part is
+rebuilt or moved. An AssertionError names the guarantee that was broken."""
 
 import contextlib
 import itertools
@@ -16,26 +17,30 @@ from support.environment import SEED
 from support.mutation import mutated
 from support.wait import await_that
 
-# What happens to the chunk: in the background, or for a client that waits.
+# The operations that a trial can interrupt. Those on the first line run in the background. Those on the second (write,
+# truncate, write to a cloned file) make a client wait while the chunk is turned into replicas.
 CODE, RECODE, UNCODE, REBUILD, MOVE = "code", "recode", "uncode", "rebuild", "move"
 WRITE, CUT, UNSHARE = "write", "cut", "unshare"
-SHAPES = {CODE: "4+2", RECODE: "3+3", REBUILD: "4+2"}  # in the end
+# The chunk's code after each operation. After UNCODE, WRITE, CUT and UNSHARE it has replicas.
+SHAPES = {CODE: "4+2", RECODE: "3+3", REBUILD: "4+2"}
 
 
 class Point(NamedTuple):
     name: str
     role: str
-    ways: tuple[str, ...]  # that pass it
+    ways: tuple[str, ...]  # the operations that reach this fault point
 
 
 class KillTrial:
-    """Six chunkservers, so that no repair can hide a missing part."""
+    """Runs interrupted operations on a cluster, and checks the results. Except for move(), use exactly six
+    chunkservers: then a 4+2 chunk has no spare server, and no repair can hide a missing part."""
 
     def __init__(self, site: Site, power: Power | None = None) -> None:
         self.site, self.power, self.chance = site, power, random.Random(SEED)
         self.mount = site.new_mount()
         self.files: dict[str, bytes] = {}
-        self.forms: dict[tuple[int, int], bytes] = {}  # by chunk and version
+        # Magic of the file header (replica or part), by chunk and version.
+        self.forms: dict[tuple[int, int], bytes] = {}
 
     def chunk(self, name: str) -> dict[str, Any]:
         return self.site.chunks(f"shoal:/{name}")[0]
@@ -57,7 +62,8 @@ class KillTrial:
             site.await_well()
 
     def provoke(self, way: str, name: str, victim: str) -> subprocess.Popen[bytes]:
-        """By another process: one with a file open in the mount can't start a server, which would close it."""
+        """Starts the operation `way` on the file `name`, and returns its process. The test must not open the file
+        itself: starting a server would close the inherited descriptor, which can block."""
         site, path, old = self.site, f"shoal:/{name}", self.files[name]
         command: list[str | pathlib.Path] = [site.programs / "shoal"]
         if way == UNSHARE:
@@ -87,9 +93,11 @@ class KillTrial:
         return not self.site.pid(victim)
 
     def strike(self, point: Point, way: str, victim: str, leave_out: str) -> tuple[str, subprocess.Popen[bytes]] | None:
-        """None: the chunk was thawed on other servers."""
+        """Runs `way` on a new file, with `victim` set to die at `point`. Returns the file's name and the operation's
+        process, or None if the victim survived because the chunk's new replicas went to other servers."""
         name = self.new_file(coded=way != CODE)
-        if (way, point.role) == (CODE, "chunkserver"):  # all are targets, and these have a replica to lose
+        # Every server gets a part; pick one that also has a replica to lose.
+        if (way, point.role) == (CODE, "chunkserver"):
             victim = self.chance.choice(self.chunk(name)["replicas"])["name"]
         self.arm(victim, point.name, leave_out)
         logged = len(self.site.log(victim))
@@ -129,14 +137,16 @@ class KillTrial:
         self.check_forms()
 
     def write_again(self, name: str, failed: subprocess.Popen[bytes]) -> None:
-        """The one error that is allowed: the power failed between a write and its fsync."""
+        """Repeats a client's failed command, after checking that its error is the only allowed one: the power failed
+        between a write and its fsync."""
         assert self.power, "the client got an error"
         unsynced = re.compile(f"FSYNC failed.*/{name}: .*not synced yet")
         await_that("the mount explains the error", lambda: unsynced.search(self.site.log(self.mount.name)), 10)
         subprocess.run(failed.args, check=True, timeout=180)
 
     def move(self, point: Point, name: str) -> None:
-        """Drains the server of a part. That takes a seventh chunkserver, which is the target."""
+        """Moves a part by draining its server, and kills a server at `point` meanwhile. Needs a seventh chunkserver as
+        the target of the move."""
         site, path = self.site, f"shoal:/{name}"
         holders = sorted(site.parts(path).values())
         (spare,) = set(site.chunkservers) - set(holders)
@@ -157,7 +167,8 @@ class KillTrial:
             self.power.cut(self.chance.choice(["none", "none", "random", "prefix"]), self.chance.getrandbits(30))
 
     def check_record(self, name: str, way: str) -> None:
-        """A waiting client gets min-copies, as with any write."""
+        """Checks that the chunk has all six parts or all three replicas. Two replicas (min-copies) are enough if a
+        client was waiting for the conversion, as with any write."""
         chunk = self.chunk(name)
         pieces = chunk["parts"] if chunk.get("code") else chunk["replicas"]
         may_lack_one = way in (WRITE, CUT, UNSHARE)
@@ -166,7 +177,8 @@ class KillTrial:
         assert len(there) >= wanted, f"safety has dipped: {chunk}"
 
     def check_forms(self) -> None:
-        """Else what an attempt leaves behind could pass for current data, as after a restore."""
+        """Checks that no version of a chunk has been seen on disk both as a replica and as a part. Otherwise the
+        leftovers of an interrupted conversion could be mistaken for current data, for example after a restore."""
         for file in self.site.folder.glob("chunkserver-*/chunks/*/*"):
             with contextlib.suppress(FileNotFoundError, struct.error), file.open("rb") as reader:
                 form, chunk, version = struct.unpack("<8x4s12xQ8xI", reader.read(44))
@@ -179,7 +191,8 @@ class KillTrial:
     def finish(self) -> None:
         site = self.site
         site.await_nothing_left_over(*(f"shoal:/{name}" for name in self.files))
-        if self.power:  # the old forms are gone now
+        # The replaced replicas and parts are deleted by now, so a power cut shows whether the new ones were synced.
+        if self.power:
             self.power.cut("none", 0)
             site.start(*site.servers, seconds=60)
         site.await_sound()

@@ -1,4 +1,4 @@
-"""What programs that know no erasure coding do in a cluster that uses it. SHOAL_OLD_BIN names their folder."""
+"""Tests programs from a release without erasure coding in a cluster that uses it. SHOAL_OLD_BIN is their directory."""
 
 import os
 import pathlib
@@ -32,7 +32,7 @@ class Clients(unittest.TestCase):
         self.site.put(self.path, DATA)
 
     def code(self) -> None:
-        """Returns when only the parts are left."""
+        """Codes the test's file as 4+2, and waits until its old replicas are deleted from the disks."""
         self.site.code(self.path)
         self.assertEqual(set(self.site.shapes(self.path)), {"4+2"})
         ids = {chunk["chunk_hex"] for chunk in self.site.chunks(self.path)}
@@ -67,7 +67,7 @@ class Clients(unittest.TestCase):
         self.expect(DATA[:5] + b"new" + DATA[8:] + b"the")
 
     def test_cp(self) -> None:
-        """It may ask for holes, and for a copy by the servers."""
+        """Copies a coded file with cp(1), which may use SEEK_HOLE and copy_file_range instead of plain reads."""
         for number, flags in enumerate([[], ["--sparse=always"]]):
             self.code()
             subprocess.run(["cp", *flags, self.file, f"{self.file}-{number}"], check=True)
@@ -145,7 +145,8 @@ class Servers(unittest.TestCase):
             self.refused(old.try_start("chunkserver-1"), "format")
             self.refused(old.try_start("metaserver"), UNKNOWN)
 
-            # Metadata from before the policy is fine for an old metaserver, but not for servers with parts.
+            # An old metaserver accepts a backup from before the first policy. But chunkservers that have parts must
+            # refuse that metaserver, ask for an upgrade, and delete nothing.
             data.rename(site.top / "current")
             self.assertEqual(old.shoal("meta", "restore", before, "--to", str(data)).returncode, 0)
             logged = len(site.log("chunkserver-2"))

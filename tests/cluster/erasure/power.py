@@ -1,4 +1,4 @@
-"""Power cuts for a Site."""
+"""Simulates power cuts for the servers of a test cluster (Site)."""
 
 import subprocess
 
@@ -7,7 +7,8 @@ from support.wait import await_that
 
 
 class Power:
-    """Moves the servers' directories to lossyfs, until the site is closed."""
+    """Moves each server's data directory onto lossyfs, a FUSE file system that can discard unsynced writes. It stays
+    mounted until the site is closed."""
 
     def __init__(self, site: Site) -> None:
         self.site, self.lossyfs = site, site.programs / "tests/lossyfs"
@@ -34,7 +35,8 @@ class Power:
         return subprocess.run([self.lossyfs, "do", socket, *words], capture_output=True).returncode == 0
 
     def cut(self, how: str, seed: int) -> None:
-        """All servers end. `how` says which unsynced writes stay: none, random or prefix."""
+        """Kills all servers, and discards unsynced writes. `how` says which of those survive: "none", a "random"
+        subset, or a "prefix" up to some moment."""
         self.site.kill(*self.site.servers)
         for number, server in enumerate(self.site.servers):
             assert self.tell(server, "cut", how, str(seed + number))

@@ -1,5 +1,5 @@
-// Processes append records to one file and are killed while they do: each record is there as a whole, once, where the
-// call has said, or not at all.
+// Processes are killed while they append records to one file. Each record must be in the file whole and once, or not at
+// all. If its Append call returned, the record must be at the returned offset.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -22,7 +22,7 @@ struct Noted {
   size_t size;
   uint64_t offset;
 };
-using Notes = std::map<uint64_t, Noted>;  // by number
+using Notes = std::map<uint64_t, Noted>;  // by record number
 
 Notes ReadNotes(const std::string& path) {
   Notes notes;
@@ -32,7 +32,8 @@ Notes ReadNotes(const std::string& path) {
   return notes;
 }
 
-// A mount is at work beside them: what write(2) has taken is there, too.
+// A thread that appends records through a mount while the other processes append through the library. Every record that
+// write(2) has accepted must end up in the file.
 class MountAppender {
  public:
   explicit MountAppender(const std::string& path) : fd_(open(path.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC)) {
@@ -41,7 +42,7 @@ class MountAppender {
         const std::string record = Record("mount", count_, 100 + count_ % 5000);
         if (write(fd_, record.data(), record.size()) != static_cast<ssize_t>(record.size())) break;
         ++count_;
-        usleep(2000);  // leaves the others their turn
+        usleep(2000);  // lets the other writers append too
       }
     });
   }
@@ -49,7 +50,7 @@ class MountAppender {
     End();
     close(fd_);
   }
-  // How many records it has written.
+  // Stops the thread and syncs the file. Returns the number of records written.
   uint64_t Stop() {
     End();
     EXPECT_EQ(fsync(fd_), 0) << strerror(errno);
@@ -70,7 +71,7 @@ class MountAppender {
 
 TEST(Appends, OfKilledProcessesAreWholeOnceAndInPlace) {
   constexpr int kRounds = 3, kWriters = 4;
-  constexpr size_t kEnough = 30;  // records that they have appended when all are killed
+  constexpr size_t kEnough = 30;  // a round's writers are killed once they have appended this many records in all
   std::unique_ptr<Cluster> cluster = Cluster::Start();
   ASSERT_TRUE(cluster);
   const std::string path = cluster->Path("log");
@@ -86,7 +87,7 @@ TEST(Appends, OfKilledProcessesAreWholeOnceAndInPlace) {
       notes.push_back(own.path() + "/" + writer);
       writers.push_back(Process::Start({Program("tests/appender"), cluster->config(), "/log", writer, notes.back()}));
     }
-    if (round == 1) {  // servers die, too
+    if (round == 1) {  // in the second round, also kill and restart two servers
       cluster->Kill("chunkserver-2");
       cluster->Kill("metaserver");
       cluster->StartMissing();

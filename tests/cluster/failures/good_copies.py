@@ -1,4 +1,5 @@
-"""While a right copy exists, it is neither deleted, overwritten nor ignored."""
+"""Checks that an up-to-date copy of a chunk is not deleted, overwritten or ignored while it is needed, when disks go
+away and return or the metadata is restored."""
 
 import os
 import pathlib
@@ -34,7 +35,7 @@ class OneFile(Site):
         self.content = self.content[:at] + new + self.content[at + size :]
 
     def try_read(self, path: str = "d/f") -> bytes | None:
-        """None if the read fails or waits."""
+        """Returns the file's content, or None if the read fails or takes more than 3 s."""
         words = ["cat", f"shoal:/{path}", f"--config={self.folder}/shoal.conf"]
         try:
             done = subprocess.run([self.programs / "shoal", *words], capture_output=True, timeout=3)
@@ -77,7 +78,8 @@ class OneFile(Site):
         self.start("metaserver")
 
     def await_deletions(self) -> None:
-        """Those that were ordered before, as a later one shows."""
+        """Waits for the replica deletions ordered so far. To tell when they are done, it deletes a new marker file and
+        waits until that file's replica is gone from chunkserver-1."""
         self.put("shoal:/marker", os.urandom(100_000))
         name = self.chunks("shoal:/marker")[0]["chunk_hex"]
 
@@ -91,7 +93,8 @@ class OneFile(Site):
 
 class AbsentCopies(unittest.TestCase):
     def test_disks_that_return_outlive_the_last_one(self) -> None:
-        """tests/sim/scripted/retired_cases.py has the other cases."""
+        """Two unplugged disks return, and then the only other server stops. Their replicas must be used again.
+        tests/sim/scripted/retired_cases.py has related cases."""
         with OneFile(3, copy_rate="16KiB") as site:
             site.write(2 << 20)
             *away, last = site.chunkservers
@@ -101,14 +104,15 @@ class AbsentCopies(unittest.TestCase):
             site.start(*away)
             site.stop(last)
             site.await_content()
-            site.await_replacements([last], 2)  # far sooner than by a copy
+            site.await_replacements([last], 2)  # the returned replicas must be reused: a copy would take 128 s
             site.write(10)
             site.await_content()
             site.run("meta", "check")
 
 
 class OldImage(unittest.TestCase):
-    """One server returns from an old image, while the others start without the disks that have the file."""
+    """One chunkserver starts from an old image of its disk. The other two start without the disks that hold the current
+    version of the file."""
 
     def setUp(self) -> None:
         self.site = site = self.enterContext(OneFile(3))
@@ -118,7 +122,7 @@ class OldImage(unittest.TestCase):
         with site.frozen(first):
             shutil.copytree(site.folder / first, site.top / f"{first}.away")
         site.write(100_000)
-        for server in self.others:  # a second disk, which keeps the server's identity
+        for server in self.others:  # add a second disk, so that the server keeps its identity without the first
             (site.top / server).mkdir()
             with open(site.folder / f"etc/{server}.conf", "a") as config:
                 config.write(f"data = {site.top / server}\n")

@@ -1,6 +1,6 @@
-"""Chunkservers whose data directories are not as they left them.
+"""Tests chunkservers whose data directories were replaced by old copies, damaged or removed.
 
-A long run tries every combination, any other one that follows from SHOAL_SEED.
+Where a test has several combinations of faults, a long run tries all of them. Otherwise SHOAL_SEED picks one.
 """
 import itertools
 import os
@@ -23,8 +23,10 @@ from support.wait import await_that
 
 SHOAL = PROGRAMS / "shoal"
 SERVERS = ["chunkserver-1", "chunkserver-2", "chunkserver-3"]
-SIZES = {"small-1": 5000, "small-2": 5000, "large-1": 100_000, "large-2": 100_000}  # in packs, and in files
-# Without the times of the files nothing in the directory shows that it is a copy, as after a snapshot of the device.
+# File sizes in bytes. The replicas of the small files share pack files, and the large ones get files of their own.
+SIZES = {"small-1": 5000, "small-2": 5000, "large-1": 100_000, "large-2": 100_000}
+# Two ways to put an old directory back. `cp -a` keeps the old mtimes, which gives the copy away. After `cp -r`, nothing
+# in the directory shows that it is a copy, as after a rollback to a device snapshot.
 COPY, SNAPSHOT = ["cp", "-a"], ["cp", "-r"]
 T = TypeVar("T")
 
@@ -85,7 +87,8 @@ class FilledSite(Site):
             self.content[name] = self.content[name] + new if append else new
 
     def head(self) -> tuple[str, list[str]]:
-        """The server that wins a tie for the first file, and the others."""
+        """Returns the server with the first replica of "small-1", and the other servers. A recovery breaks ties in
+        favour of the first replica, so an old copy on that server is the hardest case."""
         first = str(self.chunk("small-1")["replicas"][0]["name"])
         return first, [name for name in SERVERS if name != first]
 
@@ -93,7 +96,8 @@ class FilledSite(Site):
         subprocess.run([*COPY, path, self.top / "saved"], check=True)
 
     def await_later_mark(self, witness: str) -> None:
-        """Writes until `witness` has heard from the metaserver of a later mark than the saved directory has."""
+        """Writes until the server `witness` has heard from the metaserver that the saved data directory's mark has
+        risen since it was saved. The mark is a counter in the file `history` that rises with writes."""
         saved = (self.top / "saved/history").read_bytes()
         disk, mark = struct.unpack_from("<QQ", saved, 16)
 
@@ -101,7 +105,7 @@ class FilledSite(Site):
             known = struct.iter_unpack("<QQ", (self.folder / witness / "history").read_bytes()[4096:8192])
             if any(whose == disk and later > mark for whose, later in known):
                 return True
-            self.write()  # a server hears of the others only when it has news itself
+            self.write()  # a server learns the others' write counters only when it reports its own
             return False
 
         await_that("the metaserver knows a later mark", is_witnessed)
@@ -111,17 +115,19 @@ class FilledSite(Site):
         subprocess.run([*how, self.top / "saved", path], check=True)
 
     def put_replicas_back(self, path: pathlib.Path, how: list[str]) -> None:
-        """Over the files that are there, and nothing else of the directory."""
+        """Copies the saved replica files and packs over the current ones in `path`. The directory's other files
+        stay."""
         for old in [*self.top.glob("saved/packs/*"), *self.top.glob("saved/chunks/*/*")]:
             subprocess.run([*how, old, path / old.relative_to(self.top / "saved")], check=True)
 
     def stop_with_unnoted_old_replicas(self, victim: str) -> None:
-        """Only the times of their files show that the victim's replicas are old."""
+        """Stops all chunkservers and puts old replicas back on `victim`, so that only their file times show it."""
         self.save(self.folder / victim)
         self.write()
         self.stop_running(SERVERS)
         self.put_replicas_back(self.folder / victim, COPY)
-        os.truncate(self.folder / victim / "history", 8192)  # as if other writes had taken the notes' places
+        # Cut off the notes of recent writes, as if later writes had displaced them.
+        os.truncate(self.folder / victim / "history", 8192)
 
     def check_nothing_old_is_read(self) -> None:
         readers = {name: subprocess.Popen([SHOAL, "cat", f"shoal:/{name}", "--config", self.folder / "shoal.conf"],
@@ -138,7 +144,8 @@ class FilledSite(Site):
         assert not old, f"old bytes were read of {old}"
 
     def check_heals(self, victim: str) -> None:
-        """All is well in the end, and the victim by itself has the newest bytes."""
+        """Checks that the cluster becomes healthy, and that `victim` can then serve the newest bytes of all files
+        alone."""
         await_that("all is well", lambda: self.attempt("health").returncode == 0 and self.attempt("fsck").returncode == 0)
         self.write(append=True)
         await_that("the copies are equal", lambda: self.attempt("scrub", "shoal:/").returncode == 0)
@@ -151,7 +158,8 @@ class FilledSite(Site):
                    lambda: [s["state"] for s in self.ask("servers").get("servers", [])].count("live") == count)
 
     def wait_dead(self, names: list[str]) -> None:
-        """One that has ended with an answer unread resets its connection, and is dead only after its lease."""
+        """Waits until the metaserver lists these servers as dead. A server that exits with unread data resets its
+        connection, and then counts as dead only when its lease has expired."""
         await_that(f"{names} are dead",
                    lambda: all(s["state"] == "dead" for s in self.ask("servers")["servers"] if s["name"] in names))
 
@@ -168,17 +176,20 @@ class OldCopies(unittest.TestCase):
                 disk = max(both, key=lambda path: len([*path.glob("chunks/*/*"), *path.glob("packs/*")]))
                 cluster.save(disk)
                 cluster.write()
-                if (how, end) == (SNAPSHOT, signal.SIGTERM):  # only the mark tells, and no write or stop waits for it
+                # In this case only the directory's write counter (mark) reveals the old copy. Neither a write nor a
+                # clean stop waits until the metaserver has the new value, so wait for that here.
+                if (how, end) == (SNAPSHOT, signal.SIGTERM):
                     cluster.await_later_mark(others[0])
                 cluster.stop_running([*SERVERS, "metaserver"], end)
                 cluster.put_back(disk, how)
                 cluster.start_in_turn(["metaserver", victim])
                 cluster.wait_live(1)
                 cluster.check_nothing_old_is_read()
-                # Killed before its new mark was told, it is only in doubt.
+                # If the server was killed before it reported its new write counter, the rollback looks like a mere
+                # unclean stop. In all other cases, health must report the old copy.
                 recognised = "OLD_COPY_WAITS" in cluster.says("health")
                 self.assertTrue(recognised or (how, end) == (SNAPSHOT, signal.SIGKILL))
-                cluster.stop_running([victim], end)  # it does not forget
+                cluster.stop_running([victim], end)  # the server must still distrust its replicas after a restart
                 cluster.start_in_turn([victim])
                 cluster.check_nothing_old_is_read()
                 cluster.start_in_turn(others)
@@ -322,7 +333,9 @@ class Directories(unittest.TestCase):
             shutil.rmtree(cluster.top / SERVERS[0])
             cluster.start_in_turn(SERVERS[:1])
             self.assertRegex(cluster.says("health"), f"(?s)DISK_FAILED.*{cluster.top / SERVERS[0]} does not exist")
-            for name in ["small-2", "large-2"]:  # a slot is freed in the pack that is then missing
+            # Deleting a small file makes the server free a slot in its pack file, and so notice that the pack is
+            # missing.
+            for name in ["small-2", "large-2"]:
                 (cluster.folder / "mnt" / name).unlink()
             for pack in [*cluster.folder.glob(f"{SERVERS[1]}/packs/*"), *cluster.top.glob(f"{SERVERS[1]}/packs/*")]:
                 pack.unlink()
@@ -335,7 +348,8 @@ class Directories(unittest.TestCase):
     def test_the_only_copies_come_back_with_their_directory(self) -> None:
         with FilledSite() as cluster:
             self.assertEqual(cluster.attempt("replicas", "set", "1", "shoal:/large-1").returncode, 0)
-            # A surplus copy that has left the record would be recalled for as long as its file exists.
+            # Wait until the surplus replicas are deleted from the disks. While their files exist, the metaserver would
+            # take them back, and the chunk would not count as lost below.
             files = f"chunkserver-*/chunks/*/{cluster.chunk('large-1')['chunk_hex']}.*"
             await_that("one copy is left", lambda: len(list(cluster.folder.glob(files))) == 1)
             victim = cluster.chunk("large-1")["replicas"][0]["name"]
@@ -363,7 +377,8 @@ class Directories(unittest.TestCase):
                 cluster.start_in_turn([name])
                 own, other = disk / "history", cluster.folder / SERVERS[1] / "history"
 
-                def is_known() -> bool:  # another server has heard of it from the metaserver
+                # Another server has the disk's id in its `history` file only if the metaserver has passed it on.
+                def is_known() -> bool:
                     cluster.write()
                     return own.read_bytes()[16:24] in other.read_bytes()
 
@@ -379,7 +394,7 @@ class Directories(unittest.TestCase):
             config.write_text(both.replace(f"data = {cluster.folder / name}\n", ""))
             shutil.rmtree(disk)
             disk.mkdir()
-            refused = cluster.try_start(name)  # its only disk
+            refused = cluster.try_start(name)  # the unmounted disk is now the server's only one
             self.assertEqual((refused.returncode, len(cluster.ask("servers")["servers"])), (1, 3), refused.stdout)
             subprocess.run(refused.stdout[refused.stdout.index("touch "):].splitlines()[0], shell=True, check=True)
             config.write_text(both)
@@ -395,14 +410,14 @@ class Directories(unittest.TestCase):
             cluster.stop_running([name])
             cluster.save(cluster.folder / SERVERS[1])
             cluster.put_back(cluster.folder / name, COPY)
-            cluster.stop_running(SERVERS[1:2])  # also when the copy comes first
+            cluster.stop_running(SERVERS[1:2])  # the copied directory must be refused even while the original is down
             self.assertIn(f"has the data directories of {SERVERS[1]}", cluster.try_start(name).stdout)
             cluster.start_in_turn(SERVERS[1:2])
             config = cluster.folder / f"etc/{name}.conf"
             twin = subprocess.run([SHOAL.with_name("shoal-chunkserver"), "--config", config,
                                    "--name", "clone"], capture_output=True, text=True, timeout=60, check=False)
             self.assertIn("one of the two directories is a copy", twin.stderr)
-            shutil.rmtree(cluster.folder / name)  # a new disk
+            shutil.rmtree(cluster.folder / name)  # simulates a new, empty disk
             (cluster.folder / name).mkdir()
             cluster.start_in_turn([name])
             cluster.wait_live(3)

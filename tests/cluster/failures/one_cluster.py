@@ -1,4 +1,5 @@
-"""A cluster is one cluster, whatever disk a metaserver starts with."""
+"""Checks that a metaserver which starts with an empty, foreign or outdated data directory does not create a second file
+system or serve the wrong one, and that clients stay with their own cluster."""
 import json
 import os
 import pathlib
@@ -28,7 +29,7 @@ def run(program: str, *words: object) -> Ended:
 
 
 class Case(unittest.TestCase):
-    """A cluster of `shoal dev start` with one file, whose servers are then started by hand."""
+    """Starts a cluster with `shoal dev start` and stores one file, /kept. The tests then stop and start its servers."""
     metaservers = 1
 
     def setUp(self) -> None:
@@ -55,7 +56,7 @@ class Case(unittest.TestCase):
         return json.loads(self.shoal(*words, "--json").stdout)
 
     def type_in(self, said: str, verb: str) -> None:
-        """Runs the command that a message has printed."""
+        """Runs the `shoal meta VERB --dir ...` command that the message `said` suggests, and expects it to succeed."""
         found = re.search(rf"shoal meta {verb} --dir [^\s,)]+", said)
         assert found, said
         self.says(run(*shlex.split(found[0])), 0)
@@ -86,7 +87,8 @@ class Case(unittest.TestCase):
             mark.unlink()
 
     def start_twin(self, address: str, *words: object) -> str:
-        """Another cluster with the same key, as if from another machine. Returns its UUID."""
+        """Starts the metaserver of a second cluster that has the same key, at `address`. Returns that cluster's
+        UUID."""
         home = pathlib.Path(tempfile.mkdtemp(dir=self.top))
         key = shutil.copy(self.key, home)
         run("shoal", "meta", "init", "--dir", home / "data")
@@ -107,7 +109,8 @@ class Clients(Case):
         mount.mkdir()
         self.says(self.shoal("mount", "--log-file", self.dir / "log/own.log", mount), 0)
         self.addCleanup(run, "shoal", "umount", "--force", mount)
-        self.dev.stop("chunkserver-1")  # it would tell a twin with its UUID to serve nobody
+        # Stop the chunkserver, or it would make a second metaserver with the same cluster UUID refuse all clients.
+        self.dev.stop("chunkserver-1")
         self.dev.stop("metaserver")
         self.start_twin(self.address(), *words)
         writer = subprocess.Popen(["sh", "-c", f"echo new >{mount}/new && sync {mount}/new"])
@@ -159,7 +162,8 @@ class Alone(Case):
         self.assertNotEqual(self.json("status")["cluster"], self.cluster)
         self.says(self.start("chunkserver-1"), 1, "belongs to cluster")
         self.says(self.shoal("ls", "shoal:/"), 0)
-        # That was for one start. And now it is the old disk that is another cluster's.
+        # `meta init` allows only one start with an empty directory, so a second one must be refused. The original disk
+        # must be refused too, until `meta adopt`, because the metaserver now belongs to the new cluster.
         self.dev.stop("metaserver")
         shutil.rmtree(self.data)
         self.says(self.start(), 1, *WAYS_OUT)
@@ -183,7 +187,7 @@ class Alone(Case):
         self.dev.stop("chunkserver-1")
         self.take_disk()
         self.lose_marks()
-        self.says(self.start(), 0)  # nothing tells this from a first start
+        self.says(self.start(), 0)  # with no trace of the old cluster left, this looks like a first start
         self.start("chunkserver-1")
         await_that("the metaserver ends", lambda: not self.dev.pid("metaserver"))
         self.dev.stop("chunkserver-1")
@@ -214,7 +218,8 @@ class Alone(Case):
         self.dev.stop("chunkserver-1")
         self.take_disk()
         self.lose_marks()
-        # Not a loopback address, but of this machine; nobody listens there.
+        # An address of this machine on which nothing listens. It must not be a loopback address, because a first start
+        # does not wait for a metaserver at one of those.
         silent = free_address().replace("127.0.0.1", "0.0.0.0")
         (self.dir / "client.conf").write_text(f"key = {self.key}\nmeta = {silent}\n")
         self.says(self.start(), 1, silent, *WAYS_OUT)
@@ -260,14 +265,15 @@ class Three(Case):
     def await_three(self) -> None:
         def are_whole() -> bool:
             said = self.shoal("meta", "standby", "status").stdout
-            return "any one may fail" in said and said.count(" in sync ") == 2  # that is said with one in sync, too
+            # "any one may fail" is printed even with only one standby in sync, so count them too.
+            return "any one may fail" in said and said.count(" in sync ") == 2
 
         await_that("all are in sync", are_whole)
 
     def test_an_empty_directory_joins_the_others(self) -> None:
         self.take_disk()
-        self.says(run("shoal", "meta", "init", "--dir", self.data), 0)  # counts for nothing while the others run
-        self.says(self.start(), 0)  # by its mark
+        self.says(run("shoal", "meta", "init", "--dir", self.data), 0)  # ignored while the other metaservers run
+        self.says(self.start(), 0)  # it finds the others in its .mark file, outside the data directory
         self.await_three()
         self.expect_kept()
         self.dev.stop("metaserver")
@@ -275,7 +281,7 @@ class Three(Case):
         self.lose_marks()
         with self.key.open("a") as key:
             key.write(f"meta = {self.address()}, {', '.join(map(self.address, self.others))}\n")
-        self.says(self.start(), 0)  # by the key file
+        self.says(self.start(), 0)  # it finds the other metaservers through the key file
         self.await_three()
         self.expect_kept()
 
@@ -287,17 +293,20 @@ class Three(Case):
         self.expect_kept()
         await_that("the standbys end", lambda: not any(map(self.dev.pid, self.others)))
         self.assertFalse((self.dir / "etcd-2/etcd.json").exists())
-        for name in self.others:  # 2: the unit's RestartPreventExitStatus
+        for name in self.others:  # exit status 2 keeps systemd from restarting them (RestartPreventExitStatus)
             self.type_in(self.says(run("shoal-metaserver", "--config", self.config(name)), 2), "set-aside")
         self.start_all()
-        # The copy from when it was alone would serve beside the others.
+        # A copy of the data directory from when the metaserver had no standbys must be refused. Otherwise it would
+        # serve as a second primary.
         self.await_three()
         self.says(self.shoal("meta", "switch-to", "metaserver-2"), 0)
         self.put_disk_back()
         for name in self.others:
             os.kill(self.dev.pid(name), signal.SIGSTOP)
         self.says(self.start(), 1, "from before")
-        # So would an image of the whole machine, which has no mark.
+        # An old image of the whole machine also lacks the .mark file, which is kept outside the data directory and
+        # would give the copy away. That metaserver may start while the others are stopped, but must exit once they
+        # answer.
         self.lose_marks()
         named = ("--meta", ",".join(map(self.address, ("metaserver", *self.others))))
         self.says(self.start("metaserver", *named), 0)
@@ -307,14 +316,18 @@ class Three(Case):
         self.says(self.start(), 1, "from before")
         self.lose_marks()
         self.says(self.start("metaserver", *named), 1, "from before", "the primary is at")
-        self.says(self.start(), 0)  # it has no way to find the others, but clients have
+        # The outdated metaserver starts, since it has no address of the others. Clients must still find the real
+        # primary.
+        self.says(self.start(), 0)
         self.says(self.shoal("meta", "switch-to", self.json("meta", "standby", "status")["primary"]), 0)
         self.dev.stop("metaserver")
         self.type_in(self.says(self.start("metaserver", *named), 1), "set-aside")
         self.assertTrue(list(self.data.glob(".before-*/db/CURRENT")))
 
     def go_back_to_before_the_standbys(self) -> None:
-        """Ends all servers, and gives the first metaserver its old disk, without a mark."""
+        """Kills the metaservers and the chunkserver. Then gives the first metaserver a copy of its data directory from
+        when it had no standbys, and deletes the .mark files, which record the cluster's members and would give the copy
+        away."""
         self.says(self.shoal("meta", "standby", "disable"), 0)
         await_that("the standbys end", lambda: not any(map(self.dev.pid, self.others)))
         self.dev.stop("metaserver")
@@ -335,15 +348,18 @@ class Three(Case):
         self.addCleanup(way.listener.close)
         self.says(self.start("metaserver", "--meta", way.address), 0)
         self.dev.start(*self.others)
-        before = way.refused  # both have connected by now, or are about to, and do so only once
+        # Each of the two other metaservers connects to the outdated one only once. Six more refused connections show
+        # that the outdated one keeps asking by itself.
+        before = way.refused
         await_that("the copy asks again and again", lambda: way.refused >= before + 6)
         way.port = int(self.address("metaserver-3").rpartition(":")[2])
         await_that("the copy gives way", lambda: not self.dev.pid("metaserver"))
 
     def test_a_machine_from_before_the_standbys_boots_first(self) -> None:
         self.go_back_to_before_the_standbys()
-        (self.dir / "chunkserver-1/check.durable").unlink()  # it has gone back with the machine
-        for _ in range(9):  # its transaction numbers overtake the real ones
+        # Roll the chunkserver back too: it forgets the last durable metadata transaction.
+        (self.dir / "chunkserver-1/check.durable").unlink()
+        for _ in range(9):  # each restart skips transaction numbers, until they exceed the real cluster's
             self.dev.stop("metaserver")
             self.says(self.start("metaserver", "--meta", self.address("metaserver-3")), 0)
         self.says(self.start("chunkserver-1"), 0)
@@ -373,7 +389,7 @@ class Three(Case):
         self.says(self.start(), 0)
         self.await_three()
         events = fetch(url + "api/events")["events"]
-        await_that("the standby has the events",  # being in sync says nothing of them
+        await_that("the standby has the events",  # a standby may be in sync before it has the events
                    lambda: any(events[-1]["text"].encode() in file.read_bytes() for file in self.data.glob("events")))
         self.says(self.shoal("meta", "switch-to", "metaserver"), 0)
         await_that("the page tells of the switch", lambda: "metaserver has taken over" in

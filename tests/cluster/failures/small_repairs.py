@@ -1,4 +1,4 @@
-"""Many small replicas are repaired and moved in batches, by a queue of bounded size."""
+"""Checks that many small replicas are repaired in batches, and that none is forgotten if the repair queue overflows."""
 
 import pathlib
 import unittest
@@ -35,7 +35,8 @@ class SmallRepairs(unittest.TestCase):
         with Site(4, settings={"grace": "1s"}) as site:
             folder = fill(site, 2000)
             *others, victim = site.chunkservers
-            # The file with which `shoal dev start` has tried the cluster is deleted only after a delay.
+            # `shoal dev start` writes a trial file, whose replicas are deleted only after a delay. Wait for that, so
+            # that the counts below are exact.
             assert site.deletes_until(lambda: total(site, site.chunkservers, "replicas") == 3 * 2000), "others are left"
             lost = site.metric(victim, "shoal_chunkserver_replicas")
             syncs_before = total(site, others, "disk_syncs_total")
@@ -46,7 +47,8 @@ class SmallRepairs(unittest.TestCase):
             syncs = total(site, others, "disk_syncs_total") - syncs_before
             batches = total(site, others, "order_batches_total")
             print(f"for each of {lost:.0f} repairs: {syncs / lost:.3f} syncs, {batches / lost:.3f} messages")
-            # A copy, two freezes, three raises.
+            # Each repair takes six orders: freeze the two remaining replicas, make one copy, and raise the version of
+            # all three.
             self.assertGreaterEqual(total(site, others, "batched_orders_total"), 6 * lost)
             self.assertEqual(total(site, others, "copied_bytes_total") - bytes_before, PAGE * lost)
             self.assertLessEqual(max(syncs, batches), lost / 4, "[timing] ")
@@ -59,7 +61,7 @@ class SmallRepairs(unittest.TestCase):
             site.await_well()
             site.stop("chunkserver-4")
             folder = fill(site, 100)
-            site.kill("chunkserver-3")  # no other can take its place yet
+            site.kill("chunkserver-3")  # chunkserver-4 is down too, so the repairs have no target and pile up
             await_that("the queue overflows", lambda: "too many chunks wait for a repair" in site.log("metaserver"))
             site.start("chunkserver-4")
             await_that("all is copied", lambda: site.metric("metaserver", COPIED) >= 100)

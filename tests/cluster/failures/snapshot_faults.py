@@ -1,7 +1,7 @@
-"""Trouble elsewhere does not hold up a directory's snapshots.
+"""Checks that a stuck server or mount does not delay the snapshots of a directory that does not depend on it.
 
-Each fault lasts until its test ends, so a command that waited for it would fail. The last test is of fsync with two
-mounts.
+A fault stays in place while the commands run, so a command that waited for it would time out. One case,
+overwritten_bytes_are_not_lost, instead tests fsync after two mounts have written the same bytes.
 """
 import contextlib
 import json
@@ -20,11 +20,12 @@ from support.wait import await_that
 
 pytest_plugins = ["support.fixtures"]
 
-COMMAND_TIME = 25  # seconds; less than any wait for a server or a client
+COMMAND_TIME = 25  # timeout of a command in seconds; shorter than the cluster's waits for a server or client
 
 
 class Program:
-    """A process that holds files open. The test can't: each command that it starts would flush them."""
+    """A Python process that runs the lines sent to it, and holds files open for the test. If the test held them itself,
+    each command that it starts would close the inherited descriptors and so flush the files."""
 
     def __init__(self, folder: pathlib.Path) -> None:
         loop = "import fcntl, os, signal, sys\nfor line in sys.stdin: exec(line); print(flush=True)"
@@ -75,7 +76,7 @@ class TwoDirectories(Site):
         return program
 
     def program_in(self, mount: str) -> Program:
-        """In a new mount, which can be frozen under that name."""
+        """Starts a Program in a new mount. Pass the name `mount` to frozen() or kill_mount() to stop that mount."""
         at = self.top / mount
         at.mkdir()
         files = f"--log-file={self.folder}/log/{mount}.log", f"--pid-file={self.folder}/run/{mount}.pid"
@@ -91,7 +92,7 @@ class TwoDirectories(Site):
                 os.kill(pid, signal.SIGKILL)
 
     def put_single_copy(self, path: str) -> str:
-        """Returns the server that has it."""
+        """Writes a 2 MiB file with a single replica at `path`, and returns the name of the server that has it."""
         self.expect("replicas", "set", "1", f"shoal:{os.path.dirname(path)}")
         self.put_text(path, "x" * (2 << 20))
         self.expect("sync")
@@ -126,7 +127,8 @@ def a_stopped_server_stops_only_its_own_files(site: TwoDirectories) -> None:
 
 
 def hold_up_headers(site: TwoDirectories, stray: bool) -> None:
-    """At the only copy of a file; with `stray`, at a file that no chunk names."""
+    """Restarts a chunkserver so that it blocks while reading the replica headers at startup. It blocks on the only
+    replica of /other/single or, if `stray` is set, on a replica file that the metaserver does not know."""
     server = site.put_single_copy("/other/single")
     site.stop(server)
     (site.folder / server / "index").unlink(missing_ok=True)
@@ -134,7 +136,7 @@ def hold_up_headers(site: TwoDirectories, stray: bool) -> None:
     if stray:
         replica = replica.with_suffix("." + "f" * 16)
         replica.touch()
-    # Under a lease of the kernel, the server's open waits for 45 s.
+    # Take a kernel write lease on the file. The server's open then blocks for the lease-break time, 45 s by default.
     site.program(site.top).run(
         f"signal.signal(signal.SIGIO, signal.SIG_IGN); f = open('{replica}'); "
         "fcntl.fcntl(f, fcntl.F_SETLEASE, fcntl.F_WRLCK)"
@@ -170,9 +172,11 @@ def a_crashed_mount_holds_up_what_it_has_written(site: TwoDirectories) -> None:
     program = site.program_in("crashed")
     site.expect("mkdir", "shoal:/good/deep")
     program.run("f = open('other/file', 'ab', 0); f.write(b'more'); os.fsync(f); os.chdir('good/deep')")
-    site.expect("snapshot", "create", "shoal:/good", "early")  # a lease on /good would get the mount evicted
+    # This snapshot makes the mount give up its lease on /good. Otherwise the snapshot below would need that lease, and
+    # the metaserver would end the crashed mount's session to get it.
+    site.expect("snapshot", "create", "shoal:/good", "early")
     keeper = site.pid("crashed")
-    os.kill(keeper, signal.SIGSTOP)  # so that the next worker comes late
+    os.kill(keeper, signal.SIGSTOP)  # keeps the keeper from starting a new worker after the crash below
     program.run("g = open('new', 'wb', 0); g.write(b'closed'); g.close()")
     os.kill(worker_of(keeper), signal.SIGKILL)
     waiting = site.begin("snapshot", "create", "shoal:/good", "late")
@@ -197,7 +201,7 @@ def a_frozen_writer_holds_up_only_its_directory(site: TwoDirectories) -> None:
 
 def a_skipped_writer_moves_in(site: TwoDirectories) -> None:
     writer = site.program_in("writer")
-    writer.run("f = open('other/new', 'wb', 0); os.fsync(f)")  # it has a grant for a chunk that is still empty
+    writer.run("f = open('other/new', 'wb', 0); os.fsync(f)")  # gets a write grant for a chunk that is still empty
     with site.frozen("writer"):
         site.expect("snapshot", "create", "shoal:/good", "before")
     writer.run("os.rename('other', 'good/other'); f.write(b'one'); os.fsync(f)")

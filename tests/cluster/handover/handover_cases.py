@@ -1,4 +1,5 @@
-"""What a user's programs keep when one worker of a mount follows another."""
+"""Checks that caches, open files, locks and writes stay correct when a mount's worker process is replaced, by an
+upgrade or after a crash."""
 
 import errno
 import fcntl
@@ -72,7 +73,7 @@ class Handover(HandoverTest):
         file, worker, cluster = self.open(here / name), self.site.worker(here), self.site.cluster
         resource.prlimit(worker, resource.RLIMIT_CORE, (0, 0))
         with cluster.frozen("chunkserver-1"), cluster.frozen("chunkserver-2"):
-            os.posix_fadvise(file, 0, 0, os.POSIX_FADV_WILLNEED)  # locks the pages
+            os.posix_fadvise(file, 0, 0, os.POSIX_FADV_WILLNEED)  # starts reads that hang and keep the pages locked
             recall = subprocess.Popen(["chmod", "600", self.there / name], **run_by(ANN))
             threads = f"/proc/{worker}/task"
             await_that("a thread waits", lambda: any(state_of(int(one)) == "D" for one in os.listdir(threads)))
@@ -82,7 +83,8 @@ class Handover(HandoverTest):
         await_that("the old worker ends", lambda: has_ended(worker))
 
     def test_a_write_that_is_being_read_outlasts_a_crash(self) -> None:
-        """A new worker spends most of its time on the page faults of its first large writes."""
+        """Kills the worker while it reads large writes from the kernel; no write may fail. That moment is easy to hit
+        in a new worker, which spends most of its time on page faults while it reads its first large writes."""
         if not KERNEL_RESENDS:
             self.skipTest("this kernel can't send requests again")
         here, data = self.mount(), os.urandom(1 << 20)
@@ -95,7 +97,7 @@ class Handover(HandoverTest):
 
         with ThreadPoolExecutor(len(files)) as pool:
             for _ in range(10):
-                self.site.upgrade(here)  # after which crashes are counted anew
+                self.site.upgrade(here)  # resets the crash count; three crashes would end the mount
                 worker, begun = self.site.worker(here), threading.Event()
                 filled = [pool.submit(fill, begun, file) for file in files]
                 begun.wait(60)
@@ -109,13 +111,15 @@ class Handover(HandoverTest):
         here = self.mount("mount:resend")
         file, other, worker = self.open(here / "file"), self.open(here / "other"), self.site.worker(here)
         os.write(file, b"first")
-        self.assertEqual((self.there / "file").read_text(), "first")  # the next write must ask for the lease
+        # This read takes the lease away, so the next write must wait for the metaserver.
+        self.assertEqual((self.there / "file").read_text(), "first")
         with ThreadPoolExecutor(1) as pool, self.site.cluster.frozen("metaserver"):
             call = pathlib.Path(f"/proc/self/task/{pool.submit(threading.get_native_id).result()}/syscall")
             written = pool.submit(os.pwrite, file, bytes(0x20000), 0)
             with acting_as(ROOT):
                 await_that("it waits", lambda: " 0x20000 " in call.read_text())
-            self.assertRaises(OSError, fcntl.ioctl, other, 0)  # requests are read in their order
+            # The worker reads requests in order, so once this one is answered, it has also read the write.
+            self.assertRaises(OSError, fcntl.ioctl, other, 0)
             self.site.crash(here, worker)
         self.assertRaisesRegex(OSError, os.strerror(errno.EIO), written.result)
         self.assertEqual(os.pread(file, 9, 0), b"first")

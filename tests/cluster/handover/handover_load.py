@@ -1,4 +1,7 @@
-"""Programs that check what a mount tells them. Each yields after a step, and checks all once `load.running` is false."""
+"""Workloads that run on a mount and check its answers, for handover_storm.py.
+
+Each is a generator that yields after every step, and makes its final checks once `load.running` is false.
+"""
 
 import contextlib
 import ctypes
@@ -27,7 +30,8 @@ class Load:
         self.pause = multiprocessing.RawValue(ctypes.c_double, 0)
 
     def succeeds(self, call: Callable[[], object], repeatable: bool = False) -> bool:
-        """Only a crash may fail a call, and only one that can't be done twice."""
+        """Runs `call`, and returns False if it fails with EIO while the test is crashing the worker. Other errors are
+        raised. So is that EIO, if the call is `repeatable` and the kernel can resend requests."""
         try:
             call()
         except OSError as error:
@@ -50,7 +54,7 @@ def store(file: int, data: bytes, offset: int, sync: bool) -> None:
 
 
 def exercise(name: str, load: Load, here: pathlib.Path, there: pathlib.Path) -> Iterator[None]:
-    """Random changes of one file beside a model, as fsx makes them."""
+    """Makes random changes to one file, like fsx, and compares the file with a copy in memory."""
     file, model = os.open(here / name, os.O_RDWR | os.O_CREAT), bytearray()
     other = os.open(there / name, os.O_RDWR)
     if name == "deleted":
@@ -64,7 +68,7 @@ def exercise(name: str, load: Load, here: pathlib.Path, there: pathlib.Path) -> 
         if what == "write" or (what == "store" and end <= len(model)):
             change = partial(write_all, through) if what == "write" else partial(store, file, sync=not load.resends)
             while not load.succeeds(partial(change, data, offset), repeatable=True):
-                if what == "store":  # each descriptor reports a failed write-back once
+                if what == "store":  # consume the write-back error, which each descriptor reports once
                     load.succeeds(partial(os.fsync, file))
             model.extend(bytes(max(0, offset - len(model))))
             model[offset:end] = data
@@ -95,7 +99,8 @@ def append(name: str, load: Load, here: pathlib.Path, there: pathlib.Path) -> It
 
 
 def lock(kind: str, load: Load, here: pathlib.Path, _: pathlib.Path) -> Iterator[None]:
-    """A lock on a local file proves that only one is inside."""
+    """Takes an exclusive lock through the mount, again and again. While holding it, takes a non-blocking lock on a
+    local file, which fails if another process holds the mount's lock too."""
     take: Callable[[int, int], object] = fcntl.flock if kind == "flock" else fcntl.lockf
     while load.running.value:
         with open(here / kind, "a") as shared, open(load.local / kind, "a") as local:
@@ -115,7 +120,8 @@ def transact(load: Load, here: pathlib.Path, _: pathlib.Path) -> Iterator[None]:
             committed.add((name,))
         except sqlite3.OperationalError:
             assert load.crashing.value
-        # SQLite polls for its locks, and would starve the other: the slower the machine, the longer it needs.
+        # SQLite polls for its locks, so a writer that never pauses starves the one on the other mount. Pause longer on
+        # a slower machine.
         time.sleep(random.random() * max(0.1, time.monotonic() - begin))
         yield
     assert database.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
@@ -142,7 +148,7 @@ def unpack(load: Load, here: pathlib.Path, there: pathlib.Path) -> Iterator[None
 
 
 def publish(load: Load, here: pathlib.Path, there: pathlib.Path) -> Iterator[None]:
-    """Files that are closed and renamed without a sync, where no other mount looks before the end."""
+    """Writes, closes and renames files without a sync. Only at the end does the other mount read and check them."""
     (here / "published").mkdir()
     files, draft = {}, here / "published/draft"
     while load.running.value:
@@ -156,7 +162,7 @@ def publish(load: Load, here: pathlib.Path, there: pathlib.Path) -> Iterator[Non
 
 
 def probe(load: Load, here: pathlib.Path, _: pathlib.Path) -> Iterator[None]:
-    """Measures the longest pause, by a request that needs no server."""
+    """Records the mount's longest pause in `load.pause`, by timing close(), whose FLUSH request needs no server."""
     file = os.open(here / "probe", os.O_RDONLY | os.O_CREAT)
     while load.running.value:
         begin = time.monotonic()

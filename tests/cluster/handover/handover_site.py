@@ -1,4 +1,4 @@
-"""A cluster with a mount whose worker is replaced, and a rival mount."""
+"""Fixtures for tests that upgrade or crash a mount's worker process, and watch the result through a second mount."""
 
 import contextlib
 import json
@@ -20,7 +20,8 @@ KERNEL_RESENDS = tuple(int(part) for part in os.uname().release.split(".")[:2]) 
 
 
 class HandoverSite(contextlib.ExitStack):
-    """Its mounts have the kind of key that `key` names. Root runs them, even while the test acts as a user."""
+    """A cluster whose mounts use the kind of key named by `key`. Root starts the mounts, even while the test acts as
+    another user."""
 
     def __init__(self, programs: pathlib.Path, key: str = KEYS[0]) -> None:
         super().__init__()
@@ -76,7 +77,8 @@ class HandoverSite(contextlib.ExitStack):
 
 
 class HandoverTest(unittest.TestCase):
-    """Each test has a private directory of `user`. It is the source of the test's mounts, and `there` on the rival."""
+    """Gives each test its own directory, owned by `user`. mount() mounts that directory, and `there` is its path in
+    `rival`, a second mount that all tests share."""
 
     key, user = KEYS[0], ANN
     site: HandoverSite
@@ -92,14 +94,14 @@ class HandoverTest(unittest.TestCase):
         self.enterContext(acting_as(self.user))
         self.source = f"/{PUBLIC}/{self._testMethodName}"
         self.there = self.rival / self._testMethodName
-        self.there.mkdir(0o744)  # others can't enter it, but `shoal version` must open the top of a mount
+        self.there.mkdir(0o744)  # others may not enter, but may read: `shoal version` opens the mount's root
 
     def mount(self, leave_out: str = "") -> pathlib.Path:
         return self.site.mount(leave_out, self.source)
 
     def open(self, path: pathlib.Path, flags: int = os.O_RDWR | os.O_CREAT) -> int:
         file = os.open(path, flags)
-        self.addCleanup(os.closerange, file, file + 1)  # which ignores the errors of a dead mount
+        self.addCleanup(os.closerange, file, file + 1)  # unlike close, closerange ignores a dead mount's errors
         return file
 
     def replacements(self, mount: pathlib.Path) -> Iterator[None]:

@@ -1,5 +1,5 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""Upgrades and kills the worker of a mount that is under load. The full length is --rounds 100."""
+"""Upgrades and kills the worker process of a mount that is under load. For a full run, use --rounds 100."""
 
 import argparse
 import ctypes
@@ -16,7 +16,7 @@ from handover_site import KERNEL_RESENDS, HandoverSite
 from support.users import ANN, acting_as, become
 
 PATIENCE = 120  # seconds
-MAX_FAILURE = 600  # bytes of a traceback: tools/verdict repeats only the end of the output
+MAX_FAILURE = 600  # bytes kept from the end of a traceback, since tools/verdict shows only the end of the output
 
 
 class Actor:
@@ -45,7 +45,7 @@ class Actor:
 
 
 def await_steps(actors: list[Actor]) -> None:
-    """Until every step that is under way has ended."""
+    """Waits until each actor has finished its current step. Fails if an actor dies or hangs."""
     deadline = time.monotonic() + PATIENCE
     for actor, steps in [(actor, actor.steps.value) for actor in actors]:
         while actor.steps.value == steps:
@@ -69,10 +69,10 @@ def storm(site: HandoverSite, rounds: int, resends: bool) -> float:
     actors += [Actor(program, load, there, here) for program in ON_BOTH]
     await_steps(actors)
     for _ in range(rounds):
-        site.upgrade(mount)  # after which crashes are counted anew
+        site.upgrade(mount)  # resets the crash count; three crashes would end the mount
         await_steps(actors)
         load.crashing.value = True
-        time.sleep(random.random() / 5)  # at any point of the slowest program's step
+        time.sleep(random.random() / 5)  # so that the crash can hit any point of the slowest program's step
         site.crash(mount)
         site.worker(mount)
         await_steps(actors)

@@ -1,4 +1,5 @@
-"""How a mount's keeper is upgraded and supervised, and what happens when that fails."""
+"""Tests upgrades of a mount, take-overs between supervised keepers, and failures of both. The keeper is the process
+that starts and replaces the mount's worker process."""
 
 import fcntl
 import os
@@ -18,7 +19,7 @@ from support.wait import await_that
 
 
 class Keepers(HandoverTest):
-    key, user = "cluster", ROOT  # mounts with a client key share no worker
+    key, user = "cluster", ROOT  # one test needs mounts that share a worker, which takes the cluster key
 
     def test_the_old_program_stays_if_the_new_one_fails(self) -> None:
         here = self.mount()
@@ -102,7 +103,8 @@ class Keepers(HandoverTest):
                 held.append(fcntl.fcntl(file, fcntl.F_DUPFD_CLOEXEC, 100))
                 os.close(file)
                 self.addCleanup(os.close, held[-1])
-        # In a process of its own: a child of this one would wait for the mount when it closes the file.
+        # Keep the file open in a separate process. If the test held it, each child would close the inherited
+        # descriptor, and block there while no keeper serves the mount.
         tee = subprocess.Popen(["tee", here / "file"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, bufsize=0)
 
         def write(digit: int) -> None:

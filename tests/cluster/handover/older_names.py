@@ -1,4 +1,5 @@
-"""A worker takes over from that of an older release, whose folder SHOAL_OLD_BIN names. `tools/test upgrade` runs this."""
+"""Tests upgrading a mount that an older release started. SHOAL_OLD_BIN is the directory of that release's programs.
+`tools/test upgrade` runs this file."""
 
 import os
 import pathlib
@@ -12,7 +13,8 @@ OLD = pathlib.Path(os.environ["SHOAL_OLD_BIN"]).resolve()
 
 class OlderNames(unittest.TestCase):
     def test_names_with_the_older_timeout_are_waited_out(self) -> None:
-        """Release 0.5.0 lends names for 15 s. While a call holds their directory's lock, nothing can expire them."""
+        """Release 0.5.0 lets the kernel cache names for 15 s, and they can't be invalidated while a call holds their
+        directory's lock. So the new worker must wait out that time before another mount may create such a name."""
         site = self.enterContext(UserSite())
         relay = site.relay()
         a, b = site.new_mount("--meta", relay.address, programs=OLD), site.new_mount()

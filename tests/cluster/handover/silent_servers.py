@@ -1,4 +1,5 @@
-"""A worker or the metaserver is replaced while chunkservers are silent. Only calls that need those wait for them."""
+"""Replaces a mount's worker process or the metaserver while chunkservers are frozen. Calls that need those chunkservers
+must wait and then succeed. Other calls must not wait."""
 
 import ctypes
 import os
@@ -13,7 +14,7 @@ from support.user_site import HOMES, UserSite, home
 from support.users import ANN, acting_as
 from support.wait import holds_within
 
-PUNCH_HOLE = 3  # with FALLOC_FL_KEEP_SIZE
+PUNCH_HOLE = 3  # FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE
 
 
 class SilentServers(unittest.TestCase):
@@ -25,13 +26,13 @@ class SilentServers(unittest.TestCase):
         write(home(mount) / "file", b"x" * 10_000)
         fd = os.open(home(mount) / "file", os.O_RDWR)
         self.addCleanup(os.closerange, fd, fd + 1)
-        os.pwrite(fd, b"x", 0)  # it has a grant
+        os.pwrite(fd, b"x", 0)  # so that the mount already has a write grant for the chunk
         os.fsync(fd)
         with site.frozen("chunkserver-1"), site.frozen("chunkserver-2"):
             changing = pool.submit(change, fd)
             self.assertFalse(holds_within(0.5, changing.done))
             os.kill(worker_of(site.pid(mount.name)), signal.SIGKILL)
-            pool.submit(os.statvfs, mount).exception(30)  # it may meet the crash itself
+            pool.submit(os.statvfs, mount).exception(30)  # waits for the new worker; the crash may fail this call
             pool.submit((home(mount) / "other").mkdir).result(30)
         changing.result(120)
         self.assertEqual(os.pread(fd, 20_000, 0), wanted)

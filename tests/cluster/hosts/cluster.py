@@ -1,4 +1,5 @@
-"""A cluster of three machines and a client, set up as docs/start/install.md says, for the programs in this folder."""
+"""Helpers for the tests in this folder: sets up three servers and a client with the commands of
+docs/start/install.md."""
 import pathlib
 import re
 import subprocess
@@ -16,19 +17,20 @@ def step(what: str) -> None:
 
 
 def blocks(page: str, machines: str) -> list[str]:
-    """The page's blocks of code that begin with the comment "on MACHINES"."""
+    """Returns the code blocks of docs/`page` whose first line is the comment "# on `machines`", without that line."""
     found = re.findall(rf"^```\n# on {machines}\n(.+?)\n```$", (DOCS / page).read_text(), re.MULTILINE | re.DOTALL)
     assert found, f"docs/{page} has no commands for {machines}"
     return found
 
 
 def commands(page: str, machines: str) -> list[str]:
-    """These blocks, each as one command line."""
+    """Returns the code blocks of docs/`page` for `machines`, each joined into one shell command line."""
     return [block.replace("\n", "; ") for block in blocks(page, machines)]
 
 
 def packages_of(folder: pathlib.Path) -> list[pathlib.Path]:
-    """`folder` has the Debian packages, or is a build directory to make them of. Needs a Network."""
+    """Returns the Debian packages in `folder`, or builds them if it is a build directory. Create a Network first: it
+    mounts the tmpfs to which they are written."""
     if (folder / "CPackConfig.cmake").exists():
         subprocess.run(["cpack", "-G", "DEB", "--config", folder / "CPackConfig.cmake", "-B", SPACE / "packages",
                         "-D", "CPACK_DEBIAN_COMPRESSION_TYPE=gzip",
@@ -40,7 +42,8 @@ def packages_of(folder: pathlib.Path) -> list[pathlib.Path]:
 
 
 def set_up(folder: pathlib.Path) -> tuple[Network, list[Host], Host]:
-    """Step by step, with packages_of(folder)."""
+    """Creates three servers and a client, and installs a cluster on them from the Debian packages or build directory
+    `folder`. Returns the network, the servers and the client."""
     network = Network()
     packages = packages_of(folder)
     servers = [network.add(f"m{n}", f"10.0.0.{n}") for n in (1, 2, 3)]

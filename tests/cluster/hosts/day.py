@@ -1,9 +1,10 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""A day of an obedient administrator, on machines in namespaces that boot systemd. Needs root.
+"""Tests Shoal's advice with a simulated administrator, on machines in namespaces that boot systemd. Needs root.
 
-He sets a cluster up as the manual says. One or two mishaps follow, and he types whatever `shoal health`, a failed
-command or a server's last log line advises. The day has a finding if synced data or a key is lost, if service does not
-return, if the advice goes in a circle, or if a promise is untrue. The seed decides the choices, but not the timing.
+The administrator sets up a cluster as the manual says. After one or two mishaps, the administrator runs whatever
+`shoal health`, a failed command or a server's last warning advises. The test fails if synced data or a key is lost,
+service does not return, the advice goes in a circle, or Shoal reports something untrue. The seed decides the random
+choices, but not the timing.
 """
 import argparse
 import pathlib

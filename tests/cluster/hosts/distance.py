@@ -1,9 +1,9 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""How often programs wait for servers far away: distance.py PACKAGES [MILLISECONDS]
+"""Counts how often programs wait for a distant cluster: distance.py PACKAGES [MILLISECONDS]
 
-PACKAGES is the folder with the Debian packages, or a build directory. Three machines have the cluster, and a laptop is
-so far away (50 ms there and back). Prints a table: how many system calls of each program took most of that time or
-longer, as the mount's metrics tell.
+PACKAGES is the folder with the Debian packages, or a build directory. Three machines run the cluster, and the client's
+round trip to them takes MILLISECONDS (default 50). For each program, prints how many requests to the mount took most of
+a round trip or longer, according to the mount's metrics.
 """
 import pathlib
 import re
@@ -29,7 +29,8 @@ PROGRAMS = [
 
 
 def count_slow(host: Host, seconds: float) -> int:
-    """Calls since the mount was made that took longer than the largest limit of its histograms below that time."""
+    """Returns how many requests since the mount started were slower than about `seconds`. The mount's metrics are
+    histograms, so the threshold is the largest bucket limit below `seconds`."""
     host.run("kill -USR1 $(pgrep -f 'shoal mount' | head -1)")
     time.sleep(0.5)
     log = host.run("tail -c 300000 /var/log/shoal/mount-mnt-shoal.log | LC_ALL=C tr -cd '[:print:]\\n'")

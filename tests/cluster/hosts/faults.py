@@ -1,16 +1,17 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""Faults of networks under programs at work: faults.py PACKAGES [FAULT...]
+"""Injects network faults while a program writes and reads files: faults.py PACKAGES [FAULT...]
 
-PACKAGES is the folder with the Debian packages, or a build directory. Without a FAULT all are tried in turn:
-  cable   m2 has no cable for 3, 20 and 70 s
+PACKAGES is the folder with the Debian packages, or a build directory. m2 and m3 are servers, and the program runs on
+the laptop. Without a FAULT, all are tried in turn:
+  cable   m2's cable is pulled for 3, 20 and 70 s
   deaf    nothing reaches m2 for 20 s, though it can send
   mute    nothing that m2 sends arrives for 20 s
-  loss    a tenth of the packets of m2, and then of the laptop, get lost
+  loss    a tenth of m2's packets are lost, then a tenth of the laptop's
   apart   m2 and m3 can't reach each other
   moved   m3 gets another address
-  slow    the laptop's cable carries 10 Mbit/s, then m2's
-  far     the laptop is 50 ms away
-No call of the programs may fail, and in the end another machine reads everything that they have written.
+  slow    the laptop's link is limited to 10 Mbit/s, then m2's
+  far     the laptop's round trip takes 50 ms
+No call of the program may fail, and afterwards another machine must read everything that it has written.
 """
 import dataclasses
 import json
@@ -26,16 +27,17 @@ from hosts import HERE, Host, inside_namespaces
 
 @dataclasses.dataclass
 class Fault:
-    """What goes wrong, from its beginning to its end, and how long a call may take meanwhile."""
+    """A fault to inject. `happen` starts it and, if it is temporary, ends it. Each step of the workload must take less
+    than `longest` seconds."""
 
     name: str
     happen: Callable[[], None]
     longest: float = 15
-    size: int = 200_000  # of the files
+    size: int = 200_000  # bytes in each file that the workload writes
 
 
 class Work:
-    """Programs on the laptop, while something is wrong."""
+    """Runs worker.py on the client during one fault. end() stops it, and checks its files from another machine."""
 
     def __init__(self, client: Host, fault: Fault) -> None:
         self.client, self.name, self.size, self.longest = client, fault.name, fault.size, fault.longest

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""Chunkservers that send heartbeats, but do not work: half_broken.py BIN [--older BIN] [SCENARIO...]
+"""Tests chunkservers that send heartbeats, but do not work: half_broken.py BIN [--older BIN] [SCENARIO...]
 
-Each scenario has a cluster of its own. By default the main ones run, and with SHOAL_LONG set, all.
+Each scenario gets its own cluster. By default only the main scenarios run. With SHOAL_LONG set, all do.
 """
 import argparse
 import concurrent.futures
@@ -17,7 +17,7 @@ from junit import report_failure
 from rack import Rack, filtered, slow_calls, slow_link
 
 WRITE_SECONDS, READ_SECONDS = 15, 2
-WAIT_SECONDS = 4  # a write that takes longer has waited for the server
+WAIT_SECONDS = 4  # a write that takes longer counts as having waited for the broken server
 CLOSED, LARGE = "tcp dport 7610 drop", "meta length > 1400 drop"
 Fault = Callable[[Host], contextlib.AbstractContextManager[None]]
 
@@ -37,11 +37,12 @@ def fill(rack: Rack) -> None:
 
 
 def work(rack: Rack) -> None:
-    """A reader and a writer both meet the fault before anybody knows of it."""
+    """Reads and writes files at the same time, so that both meet the fault before the cluster has detected it. Checks
+    that no read is slow, and at most one write."""
     with concurrent.futures.ThreadPoolExecutor() as pool:
         reads = pool.submit(timed, rack, "read", 0, "coded/kept* kept*")
         writes = timed(rack, "write", 1, "changed* coded/changed* new{1..6}")
-    longest_read = max(reads.result())  # first, so that slow writes hide no wrong bytes
+    longest_read = max(reads.result())  # raises for wrong bytes, before a timing failure can hide that
     assert max(writes) <= WRITE_SECONDS and sum(one > WAIT_SECONDS for one in writes) <= 1, "[timing] writes waited"
     assert longest_read <= READ_SECONDS, "[timing] a read waited"
 
@@ -61,7 +62,7 @@ def left_out(fault: Fault, text: str) -> Callable[[Rack], None]:
 
 
 def impaired(rack: Rack) -> list[str]:
-    """Who ever was."""
+    """Returns the names of the servers that the metaserver has ever declared impaired (running, but unusable)."""
     events = rack.ask("events --kind server-impaired")["events"]
     return [one["text"].split()[2].strip("()") for one in events]
 
@@ -71,7 +72,8 @@ def one_bad_link(source: Callable[[Rack], Host], rule: str) -> Callable[[Rack], 
         fill(rack)
         with filtered(rack.servers[0], "input", f"ip saddr {source(rack).address} {rule}"):
             work(rack)
-            if source(rack) is not rack.client:  # which finds out only if a chain began there
+            # The client notices its bad link only if a write chain starts at that server, so expect no warning then.
+            if source(rack) is not rack.client:
                 rack.await_output("shoal health", "use the same MTU on s[12], s[12]")
         rack.await_well()
         assert not impaired(rack)
@@ -89,14 +91,15 @@ def all_slow(rack: Rack) -> None:
 
 
 def store_only_copy(rack: Rack) -> Host:
-    """Makes one/file, and returns its server."""
+    """Creates one/file with a single replica, and returns the machine that has it."""
     rack.client.run("cd /tmp/mnt; mkdir one; shoal replicas set 1 one; echo precious > one/file; sync one/file")
     name = rack.ask("stat shoal:/one/file")["chunks"][0]["replicas"][0]["name"]
     return next(host for host in rack.servers if host.name == name)
 
 
 def stuck_file(rack: Rack) -> None:
-    """Its writer fills the mount's write memory, and keeps its unreachable server in service."""
+    """Closes the port of the server that has a file's only replica. A writer of that file fills the mount's write
+    buffers, and the server stays in service for that file. Writes to other files must still go through."""
     rack.client.run("cd /tmp/mnt; mkdir two; shoal replicas set 2 two")
     timed(rack, "write", 0, "two/{1..8} three{1..6}")
     host = store_only_copy(rack)
@@ -112,7 +115,8 @@ def stuck_file(rack: Rack) -> None:
 
 
 def only_copy(rack: Rack) -> None:
-    """The server stays in service for that file, and delays no other."""
+    """A server with a very slow link must stay in service for a file whose only replica it has, and delay no other
+    file."""
     fill(rack)
     host = store_only_copy(rack)
     with slow_link(host, 1):
@@ -131,7 +135,8 @@ def flapping(rack: Rack) -> None:
 
 
 def rolling_reboot(rack: Rack) -> None:
-    """Each server returns with its port closed: the first for all, the others for all but the metaserver."""
+    """Reboots servers in turn, and each comes back with its port closed: the first to everybody, the others to all but
+    the metaserver. `safe-to-stop` must refuse the third, since 4+2 chunks would become unreadable."""
     fill(rack)
     with contextlib.ExitStack() as faults:
         for rebooted, host in enumerate(rack.servers):
@@ -197,11 +202,11 @@ def main() -> int:
         line = [sys.executable, __file__, options.programs, name, *older]
         done = subprocess.run(line, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         print(f"{done.stdout}== {name}: {'FAILED' if done.returncode else 'passed'}", flush=True)
-        if done.returncode not in (0, 77):  # from here, so that one that was killed counts too
+        if done.returncode not in (0, 77):  # the parent reports it, since a killed child can't; 77 means skipped
             report_failure(name, done.stdout.rstrip().rpartition("\n")[2])
         return done.returncode
 
-    with concurrent.futures.ThreadPoolExecutor(3) as pool:  # they mostly wait
+    with concurrent.futures.ThreadPoolExecutor(3) as pool:  # the scenarios mostly wait, so run three at once
         return max(map(abs, pool.map(run, names)))
 
 

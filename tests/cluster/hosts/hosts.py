@@ -1,14 +1,14 @@
-"""Several machines on this one: each has a network, processes, a name and a file system of its own.
+"""Simulates several machines on this one. Each has its own network stack, processes, host name and file system.
 
-Their files are overlays over those of this system, their network cards are joined by a bridge, and all of it lives in
-namespaces of this process: it is gone when that ends, however it ends. Needs root. Used as
+Their file systems are overlays on this system's root, and a bridge joins their network cards. Everything lives in
+namespaces of this process, so it disappears however the process ends. Needs root. Usage:
 
-    inside_namespaces()                 # first of all: starts the program again, in namespaces of its own
+    inside_namespaces()                 # call first: restarts the program in its own namespaces
     network = Network()
     m1 = network.add("m1", "10.0.0.1")
     m1.run("ip address")
 
-A machine can run `ssh OTHER COMMAND` and `systemctl`: stand-ins for the real ones.
+On a machine, `ssh OTHER COMMAND` and `systemctl` run stand-ins for the real programs.
 """
 import contextlib
 import os
@@ -26,7 +26,7 @@ from collections.abc import Callable, Iterator
 from support.wait import await_that
 
 HERE = pathlib.Path(__file__).resolve().parent
-SPACE = pathlib.Path("/mnt")  # a file system in memory is mounted there, for this process alone
+SPACE = pathlib.Path("/mnt")  # Network mounts a tmpfs here, visible only in this process's mount namespace
 ENVIRONMENT = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root",
                "LC_ALL": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
 
@@ -48,16 +48,16 @@ def outside(*command: str) -> None:
 
 
 def on_link(address: str) -> str:
-    """The words for `ip address add`."""
+    """Returns the arguments of `ip address add` or `del` for `address` on eth0."""
     return f"{address}/64 dev eth0 nodad" if ":" in address else f"{address}/24 dev eth0"
 
 
 class Failed(Exception):
-    """A command on a machine had another exit status than 0."""
+    """A command on a simulated machine exited with a nonzero status, or timed out."""
 
 
 class Host:
-    """One machine. Made by Network.add."""
+    """One simulated machine. Create it with Network.add."""
 
     STAND_INS: tuple[str, ...] = ("ssh", "systemctl")
 
@@ -70,7 +70,7 @@ class Host:
                 f"lowerdir=/,upperdir={SPACE}/{name}/changes,workdir={SPACE}/{name}/work", str(self.root))
         self.write("/etc/hostname", name + "\n")
         self.write("/etc/dpkg/dpkg.cfg.d/in-memory", "force-unsafe-io\n")
-        (self.root / "var/lib/man-db/auto-update").unlink(missing_ok=True)  # else installing anything takes long
+        (self.root / "var/lib/man-db/auto-update").unlink(missing_ok=True)  # or man-db would slow down every dpkg run
         for stand_in in self.STAND_INS:
             self.write(f"/usr/local/bin/{stand_in}", (HERE / stand_in).read_text())
             (self.root / "usr/local/bin" / stand_in).chmod(0o755)
@@ -78,7 +78,7 @@ class Host:
 
     def boot(self) -> None:
         name = self.name
-        # Whoever ends the first process ends all others there.
+        # Start the machine's PID 1. Killing it kills all other processes in its PID namespace.
         self.anchor = subprocess.Popen(["unshare", "--mount", "--pid", "--uts", "--ipc", "--net", "--fork",
                                         "--kill-child", "sleep", "infinity"], stderr=subprocess.DEVNULL)
         self.pid = 0
@@ -99,13 +99,13 @@ class Host:
             ip link set lo up""")
 
     def cut_power(self) -> None:
-        """Ends all its processes. Its files keep what was not synced, too."""
+        """Disconnects the machine and kills all its processes. Unlike in a real power cut, unsynced data survives."""
         outside("ip", "link", "delete", self.name)
         os.kill(self.pid, signal.SIGKILL)
         self.anchor.wait()
 
     def destroy(self) -> None:
-        """Afterwards another machine can get its name."""
+        """Switches the machine off and deletes its files, so that a new machine can use its name."""
         self.cut_power()
         outside("umount", "--lazy", str(self.root))
         shutil.rmtree(SPACE / self.name)
@@ -148,23 +148,24 @@ class Host:
         (self.root / path[1:]).write_text(text)
 
     def share(self, folder: pathlib.Path, at: str) -> None:
-        """It sees a folder of this machine, which may lie on another file system than `/`."""
+        """Bind-mounts a folder of the real machine at `at`. Needed for folders outside the real root file system, which
+        the overlay does not show."""
         self._enter(f"mkdir -p {self.root}{at} && mount --bind {shlex.quote(str(folder))} {self.root}{at}")
 
     # ---- its network card ----
 
     def plug(self) -> None:
-        """Also after unplug: everything about the card is new."""
+        """Creates the machine's network card, connects it to the bridge, and gives it its address."""
         outside("ip", "link", "add", self.name, "type", "veth", "peer", "name", "eth0", "netns", str(self.pid))
         outside("ip", "link", "set", self.name, "master", "bridge", "up")
         self._enter(f"ip address add {on_link(self.address)} && ip link set eth0 up")
 
     def cable(self, plugged: bool) -> None:
-        """Pulls the cable, or puts it back. Nobody hears of it, as when a machine loses its power."""
+        """Pulls the network cable, or plugs it back in. Peers get no reset, just as when a machine loses power."""
         outside("ip", "link", "set", self.name, "up" if plugged else "down")
 
     def lose(self, percent: int, direction: str) -> None:
-        """Loses packets that come in ("input") or go out ("output"); 0: none any more. Loopback loses none."""
+        """Drops `percent` of the incoming ("input") or outgoing ("output") packets on eth0. 0 ends the loss."""
         table = f"lost_{direction}"
         self._enter(f"nft add table inet {table}; nft delete table inet {table}")
         if percent:
@@ -175,12 +176,12 @@ class Host:
                         f" && nft 'add rule inet {table} c {card} eth0 {some} drop'")
 
     def move(self, address: str) -> None:
-        """Its network gives it another address; nobody hears of that either."""
+        """Replaces the machine's IP address, without notifying any program or peer."""
         self._enter(f"ip address del {on_link(self.address)} && ip address add {on_link(address)}")
         self.address = address
 
     def slow(self, megabits: int) -> None:
-        """What both directions of its cable carry; 0: as much as there is."""
+        """Limits the machine's link to `megabits` per second in each direction. 0 removes the limit."""
         for enter in (outside, lambda *command: self._enter(shlex.join(command))):
             card = self.name if enter is outside else "eth0"
             enter("sh", "-c", f"tc qdisc del dev {card} root 2>/dev/null || true")
@@ -189,9 +190,9 @@ class Host:
                       "latency", "100ms")
 
     def delay(self, milliseconds: int) -> None:
-        """Each packet takes so long on its cable, both ways; the first time says how long. 0: no more.
+        """Delays each packet on the machine's link by `milliseconds`, in both directions. 0 removes the delay.
 
-        Needs vde-switch and vde-wirefilter.
+        Later calls can only switch the first call's delay off and on. Needs vde-switch and vde-wirefilter.
         """
         wire = SPACE / self.name / "vde"
         if milliseconds and not wire.exists():
@@ -222,7 +223,8 @@ class Network:
         outside("ip", "link", "add", "bridge", "type", "bridge", "forward_delay", "0")
         outside("ip", "link", "set", "bridge", "up")
         self.hosts: dict[str, Host] = {}
-        # `ssh NAME COMMAND` on a machine, where no machine but the test answers: with exit status and output.
+        # Fake ssh targets. `ssh NAME COMMAND` on a machine calls answers[NAME](COMMAND), which returns the exit status
+        # and the output.
         self.answers: dict[str, Callable[[str], tuple[int, str]]] = {}
         self._serve_ssh()
 
@@ -237,7 +239,7 @@ class Network:
         network = self
 
         class Handler(socketserver.StreamRequestHandler):
-            """One `ssh HOST COMMAND`: answers with the output, and a last line with the exit status."""
+            """Serves one `ssh HOST COMMAND`. Replies with the output, followed by a line with the exit status."""
 
             def handle(self) -> None:
                 host, _, command = self.rfile.read().decode().partition(" ")
@@ -254,7 +256,8 @@ class Network:
 
     @contextlib.contextmanager
     def overheard(self) -> Iterator[bytearray]:
-        """All that passes the bridge meanwhile."""
+        """Captures all packets on the bridge during the `with` block. The yielded buffer is complete after the
+        block."""
         everything, stop = bytearray(), threading.Event()
         tap = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3))  # ETH_P_ALL
         tap.setsockopt(socket.SOL_SOCKET, 33, 64 << 20)  # SO_RCVBUFFORCE
@@ -264,7 +267,7 @@ class Network:
             while not stop.is_set():
                 with contextlib.suppress(TimeoutError):
                     everything.extend(tap.recv(1 << 16))
-            tap.setblocking(False)  # this thread may be behind
+            tap.setblocking(False)  # read the packets that are still queued
             with contextlib.suppress(BlockingIOError):
                 while True:
                     everything.extend(tap.recv(1 << 16))

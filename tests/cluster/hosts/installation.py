@@ -1,8 +1,8 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""A cluster that `shoal setup` has made survives the loss of any machine: installation.py PACKAGES [--systemd]
+"""Tests that a cluster made by `shoal setup` survives the loss of any machine: installation.py PACKAGES [--systemd]
 
-It types the manual's commands: for the installation, notifications, a restore, and those of docs/admin/site.md.
-PACKAGES is as for three_machines.py. With --systemd, each machine boots a real systemd.
+Runs the manual's commands for installation, notifications and a restore, and those of docs/admin/site.md. PACKAGES is
+the folder with the Debian packages, or a build directory. With --systemd, each machine boots a real systemd.
 """
 import json
 import pathlib
@@ -32,7 +32,8 @@ server.serve_forever()
 
 
 def paste(host: Host, lines: str) -> str:
-    """Debian's packages must be there already."""
+    """Runs commands from the manual on `host`. `apt install` is replaced by `dpkg -i`, so dependencies such as
+    etcd-server must be installed already."""
     return host.run('set -e; apt() { shift; dpkg -i ${@%etcd-server} > /dev/null; }\n' + lines, 180)
 
 
@@ -58,7 +59,7 @@ class Room:
         return host
 
     def go_through(self, *parts: Callable[[], None]) -> None:
-        """If one fails, it prints the logs of the machines that run."""
+        """Runs the parts of a test in order. If one fails, prints the logs of the running machines."""
         try:
             for part in parts:
                 step(part.__name__.replace("_", " "))
@@ -71,7 +72,7 @@ class Room:
         step("done")
 
     def expect_files(self) -> None:
-        """Through a new mount."""
+        """Remounts the cluster on the client, and checks that /home in it equals the local reference copy, /mnt/nfs."""
         self.client.run("shoal umount --force /mnt/shoal; mount /mnt/shoal && diff -r /mnt/nfs /mnt/shoal/home")
 
     def await_message(self, host: Host, file: str, text: str) -> None:
@@ -124,7 +125,7 @@ class Room:
         assert self.client.run("cat differences") == ""
 
     def use_a_silent_name_server(self) -> None:
-        """Then /etc/hosts stands for the second one."""
+        """Host names must work even if the first DNS server never answers. /etc/hosts stands in for the second one."""
         before = self.client.run("cat /etc/nsswitch.conf")
         self.client.run("rm -f /etc/resolv.conf; printf 'nameserver 127.0.0.1\noptions attempts:1\n' > /etc/resolv.conf")
         self.client.run("python3 -c 'import os, socket, time; s = socket.socket(type=socket.SOCK_DGRAM);"
@@ -149,7 +150,8 @@ class Room:
         await_well(other, 90)
 
     def lose_each_machine(self) -> None:
-        self.client.run("sed -i '/^meta/c meta = 10.0.0.1' /etc/shoal/cluster.key")  # as one from before the standbys
+        # Leave only the first metaserver in the client's key file, as in one that was made before there were standbys.
+        self.client.run("sed -i '/^meta/c meta = 10.0.0.1' /etc/shoal/cluster.key")
         self.expect_files()
         for number in range(3):
             self.lose(number)
@@ -183,7 +185,7 @@ class Room:
         *restore, setup = blocks("admin/backup.md", "the machine that restores")[0].splitlines()
         assert "Type 'yes'" in m1.run(f"! echo no | script -ec '{restore[-1]}' /dev/null && ! test -e /var/lib/shoal/*/db")
         print(paste(m1, "\n".join(restore)))
-        with ThreadPoolExecutor() as pool:  # as systemd keeps trying
+        with ThreadPoolExecutor() as pool:  # keep starting the other metaservers, as systemd would
             for host in m2, m3:
                 pool.submit(host.run, "until systemctl start shoal-etcd shoal-metaserver; do sleep 1; done", 120)
             paste(m1, setup)

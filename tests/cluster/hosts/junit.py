@@ -1,4 +1,4 @@
-"""Tells tools/verdict why a program of this folder has failed, so that it can repeat one that was only slow."""
+"""Writes a test's failure to a JUnit XML file, so that tools/verdict can rerun a test that failed only on timing."""
 import contextlib
 import os
 import pathlib
@@ -10,7 +10,7 @@ def report_failure(case: str, message: str) -> None:
     if not (results := os.environ.get("SHOAL_RESULTS")):
         return
     suite = ElementTree.Element("testsuite")
-    printable = "".join(one if one.isprintable() else " " for one in message)  # XML has no control characters
+    printable = "".join(one if one.isprintable() else " " for one in message)  # XML forbids control characters
     ElementTree.SubElement(ElementTree.SubElement(suite, "testcase", classname="hosts", name=case), "failure",
                            message=printable)
     pathlib.Path(results).mkdir(parents=True, exist_ok=True)

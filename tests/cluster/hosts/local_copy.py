@@ -1,5 +1,5 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""Mounts on the chunkservers' machines use their own machine's copy: local_copy.py BIN"""
+"""Tests that a mount on a chunkserver's machine prefers the replica on that machine: local_copy.py BIN"""
 import pathlib
 import sys
 from collections.abc import Callable
@@ -12,7 +12,7 @@ LARGE_MIB, READERS, READ_SECONDS = 128, 32, 2
 
 
 def received(host: Host) -> int:
-    """Bytes from other machines."""
+    """Returns the number of bytes that `host` has received from other machines."""
     return int(host.run("grep eth0: /proc/net/dev").split()[1])
 
 
@@ -26,8 +26,9 @@ def shares_of_reads(trio: Trio, work: Callable[[], object]) -> list[float]:
 
 
 def write_through_the_own_server(trio: Trio) -> None:
-    """Data would come back over the network if that server were not the head of the chain."""
-    for host in trio.servers[:2]:  # with and without the metaserver
+    """Checks that a mount's writes go to its own machine's chunkserver first. If another server came first in the write
+    chain, the data would come back over the network."""
+    for host in trio.servers[:2]:  # one machine with the metaserver, and one without
         trio.mount(host)
         before = received(host)
         host.run(f"head -c 2M /dev/urandom > /tmp/two; for n in {{1..{READERS // 2}}}; do "

@@ -1,7 +1,8 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""Mishaps of the day after `shoal setup`, and the advice that mends them: mishaps.py PACKAGES [MISHAP...]
+"""Tests mishaps after `shoal setup`, and that Shoal's advice fixes them: mishaps.py PACKAGES [MISHAP...]
 
-PACKAGES is as for three_machines.py. The machines have Debian's /etc/hosts, where their own name is 127.0.1.1.
+PACKAGES is the folder with the Debian packages, or a build directory. From list_the_standbys_by_name on, each machine's
+/etc/hosts maps its own name to 127.0.1.1, as on Debian.
 """
 import json
 import pathlib

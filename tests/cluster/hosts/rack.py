@@ -1,4 +1,5 @@
-"""A metaserver, chunkservers and a client, each on a machine of its own, with default settings and without packages."""
+"""Starts a metaserver, chunkservers and a client, each on its own machine, with default settings and without
+packages."""
 import contextlib
 import json
 import pathlib
@@ -10,10 +11,10 @@ from support.wait import await_that
 
 
 class Rack:
-    """The file system is mounted at /tmp/mnt on the client."""
+    """A running cluster, which the client has mounted at /tmp/mnt."""
 
     def __init__(self, programs: pathlib.Path, chunkservers: int, older: pathlib.Path | None = None) -> None:
-        """The client and every second chunkserver run the `older` programs, if given."""
+        """Starts the cluster. If `older` is given, the client and every second chunkserver run the programs in it."""
         network = Network()
         self.meta, self.client = network.add("meta", "10.0.0.100"), network.add("client", "10.0.0.101")
         self.servers = [network.add(f"s{n}", f"10.0.0.{n}") for n in range(1, chunkservers + 1)]
@@ -61,7 +62,7 @@ class Rack:
 
 @contextlib.contextmanager
 def filtered(host: Host, hook: str, rule: str) -> Iterator[None]:
-    """Meanwhile the machine's firewall has this rule for its "input" or "output"."""
+    """During the `with` block, applies the nftables `rule` to the machine's packets. `hook` is "input" or "output"."""
     host.run(f"nft 'table inet fault {{ chain c {{ type filter hook {hook} priority 0; {rule}; }}; }}'")
     yield
     host.run("nft delete table inet fault")
@@ -76,7 +77,7 @@ def slow_link(host: Host, megabits: int) -> Iterator[None]:
 
 @contextlib.contextmanager
 def slow_calls(host: Host, calls: str, seconds: int) -> Iterator[None]:
-    """Meanwhile each of these system calls of its chunkserver takes so long."""
+    """During the `with` block, delays each of the system calls `calls` of the machine's chunkserver by `seconds`."""
     tracer = host.start(f"echo $$ > /tmp/tracer; exec strace -f -o /dev/null -p $(cat /tmp/pid) -e trace={calls} "
                         f"-e inject={calls}:delay_enter={seconds}s")
     assert tracer.stdout and "attached" in tracer.stdout.readline()

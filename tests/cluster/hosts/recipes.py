@@ -1,5 +1,5 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""The commands of docs/admin/RECIPE.md, on a machine with a whole cluster: recipes.py BIN RECIPE
+"""Runs the commands of docs/admin/RECIPE.md on one machine that has a whole cluster: recipes.py BIN RECIPE
 
 RECIPE is compression, encryption or samba. The servers run under their packaged units, and disks are loop devices.
 """
@@ -18,7 +18,8 @@ from support.wait import await_that
 
 MIB = 1 << 20
 SECRET = "These words stand in a file."
-# Packages must be there already, and passwords come from no terminal.
+# Shell functions that let the manual's commands run unattended: apt only checks that the packages are installed, and
+# passwords are piped in.
 TYPIST = """set -e
 apt() { shift; dpkg -s "$@" > /dev/null; }
 smbpasswd() { printf 'secret\\nsecret\\n' | command smbpasswd -s "$@"; }
@@ -27,7 +28,7 @@ gocryptfs() { echo secret | command gocryptfs -scryptn 10 -nosyslog "$@" > /tmp/
 
 
 def install(programs: pathlib.Path) -> Host:
-    """What the packages would set up, and a cluster that is mounted at /mnt/shoal."""
+    """Sets a machine up as the packages would, starts a cluster on it, and mounts that at /mnt/shoal."""
     host = Network().add("m1", "10.0.0.1")
     host.share(programs, "/usr/local/sbin")
     host.share(DOCS.parent / "tools/packaging/systemd", "/run/units")
@@ -57,12 +58,12 @@ def paste(host: Host, page: str, machines: str, instead: dict[str, str] | None =
 
 @contextlib.contextmanager
 def new_disk(name: str, size: int) -> Iterator[str]:
-    """The loop device of the file SPACE/name. It goes when it is no longer mounted."""
+    """Yields a loop device on the new file SPACE/`name`. After the block, the device lasts only while it is mounted."""
     with open(SPACE / name, "wb") as image:
         image.truncate(size)
     device = subprocess.check_output(["losetup", "--find", "--show", SPACE / name], text=True).strip()
     with open(device, "rb"):
-        subprocess.run(["losetup", "--detach", device], check=True)  # deferred while it is open
+        subprocess.run(["losetup", "--detach", device], check=True)  # takes effect after the last close
         yield device
 
 
@@ -75,7 +76,7 @@ def log(host: Host, server: str) -> str:
 
 
 def quoted_message(page: str, word: str) -> str:
-    """The line that the page shows in a block of its own."""
+    """Returns the line that contains `word` and forms a code block by itself in docs/admin/`page`.md."""
     return str(re.findall(rf"^```\n(.*{word}.*)\n```$", (DOCS / f"admin/{page}.md").read_text(), re.MULTILINE)[0])
 
 
@@ -89,7 +90,7 @@ def compression(host: Host) -> None:
         return used() - before < 8 * MIB
 
     def restart(change: str) -> str:
-        """What the log says then."""
+        """Stops the chunkserver, runs the shell command `change`, starts the server, and returns its new log."""
         host.run(f"set -e; systemctl stop shoal-chunkserver; : > /var/log/shoal-chunkserver.log; {change}")
         host.run("systemctl start shoal-chunkserver")
         return log(host, "chunkserver")
@@ -126,7 +127,7 @@ def compression(host: Host) -> None:
 
 def encryption(host: Host) -> None:
     disks = {"metaserver": "disk2", "chunkserver": "disk1"}
-    text = f"yes {SECRET} | head -c 100K"  # too much for a pack: each one is a new file on the disk
+    text = f"yes {SECRET} | head -c 100K"  # too large for a pack, so each replica is a new file on the disk
     write = f"{text} > /mnt/shoal/$name && sync /mnt/shoal/$name"
     host.run(f"name=private-before; {write}; mkdir -p /media/key")
     paste(host, "encryption", "each machine, once", {"setup": "setup --time=1ms"})
@@ -140,13 +141,14 @@ def encryption(host: Host) -> None:
 
     step("without the key")
     host.run("shoal umount /mnt/shoal && systemctl stop shoal-chunkserver shoal-metaserver && mv /media/key /media/away")
-    # One locked directory is enough, also beside a good one, and one below it does not count as missing.
+    # Give the chunkserver a second, usable directory: one locked directory must still keep it from starting. Further
+    # down, a path below a locked directory must be reported as locked, not as missing.
     host.run("install -d -o shoal /var/lib/shoal/spare")
     host.run("echo 'data = /var/lib/shoal/spare' >> /etc/shoal/chunkserver.conf")
     refusal = quoted_message("encryption", "and locked")
     for server, disk in disks.items():
         host.run(f"fscrypt lock /{disk}/shoal && sync -f /{disk}")
-        host.run(f"fsfreeze --freeze /{disk}")  # else the kernel goes on writing, and tar fails
+        host.run(f"fsfreeze --freeze /{disk}")  # tar fails if the kernel writes to the image meanwhile
         try:
             raw = subprocess.check_output(["tar", "--sparse", "-cf", "-", disk], cwd=SPACE)
         finally:
@@ -171,7 +173,7 @@ def encryption(host: Host) -> None:
     for server, disk in disks.items():
         written = host.run("ls /mnt/shoal")
         await_that("the writer goes on", lambda: host.run("ls /mnt/shoal") != written)  # noqa: B023
-        host.run(f"fscrypt lock /{disk}/shoal || true")  # it says that files are still open
+        host.run(f"fscrypt lock /{disk}/shoal || true")  # fails because files are still open
         host.run(f"while test -e /proc/$(cat /run/shoal-{server}.pid)/exe; do sleep 0.05; done")
         assert f"/{disk}/shoal was locked" in log(host, server).splitlines()[-1], log(host, server)
         host.run(f"systemctl start shoal-{server}")
@@ -194,7 +196,7 @@ def samba(host: Host) -> None:
         return host.run(f"TZ=UTC smbclient //127.0.0.1/projects -U ann%secret -c '{commands}' || true")
 
     host.run("useradd ann; cp /usr/share/samba/smb.conf /etc/samba")
-    host.run("ln -sf /usr/share/zoneinfo/Asia/Tokyo /etc/localtime")  # snapshots are named in UTC
+    host.run("ln -sf /usr/share/zoneinfo/Asia/Tokyo /etc/localtime")  # not UTC, which snapshot names use
     paste(host, "samba", "the Samba server")
     host.run("mkdir /mnt/other && shoal mount -o nosharecache /mnt/other --log-file /var/log/shoal-other.log")
     host.run("head -c 3M /dev/urandom > large; echo first > first; echo stream > stream")

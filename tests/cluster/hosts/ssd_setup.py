@@ -1,7 +1,8 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""`shoal setup --ssd`, as an administrator types it: ssd_setup.py PACKAGES [--systemd]
+"""Tests `shoal setup --ssd` as an administrator would use it: ssd_setup.py PACKAGES [--systemd]
 
-The arguments are as for installation.py.
+PACKAGES is the folder with the Debian packages, or a build directory. With --systemd, each machine boots a real
+systemd.
 """
 import contextlib
 import json
@@ -23,7 +24,7 @@ SETTINGS = "cat /etc/shoal/*.conf"
 
 
 class TieredRoom(Room):
-    """Each machine has an SSD at /ssd, of 1000 MiB."""
+    """Machines with a simulated SSD: prepare() mounts a tmpfs of 1000 MiB at /ssd."""
 
     advice = ""
 
@@ -66,7 +67,8 @@ class TieredRoom(Room):
         assert (ssd["rack"], ssd["address"], len(ssd["disks"])) == ("r2", "10.0.0.2:7612", 1)
 
     def add_an_ssd_to_a_running_server(self) -> None:
-        """It had been one of that server's disks."""
+        """Gives an SSD its own chunkserver after it was one of the existing server's disks. It must be drained
+        first."""
         m3 = self.prepare(self.servers[2])
         m3.run(f"{KEY} shoal setup /disk1/shoal /ssd/old && shoal rack m3 r3")
         assert "m1-ssd is on the same machine" in m3.run("shoal rack m1 r1")

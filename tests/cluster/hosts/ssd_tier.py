@@ -1,5 +1,5 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""A small SSD beside a spinning disk, on each of three machines: ssd_tier.py BIN"""
+"""Tests storage tiers on three machines, each with a small SSD and a spinning disk: ssd_tier.py BIN"""
 import collections
 import pathlib
 import re
@@ -17,7 +17,7 @@ SMALL = {f"small/{number}": "1M" if number < 4 else "5000" for number in range(4
 
 
 def content(name: str, size: str) -> str:
-    """A command that prints it."""
+    """Returns a shell command that prints the content of the test file `name`."""
     return f"(echo {name}; cat /tmp/random) | head -c {size}"
 
 
@@ -27,12 +27,12 @@ def write(trio: Trio, files: dict[str, str]) -> None:
 
 
 def classes_of(trio: Trio, name: str) -> set[str]:
-    """Of the servers that have the file's replicas. A coded file has none."""
+    """Returns the classes ("ssd", "hdd") of the servers with the file's replicas. A coded file has no replicas."""
     return {one["name"][-3:] for chunk in trio.ask(f"stat shoal:/{name}")["chunks"] for one in chunk["replicas"]}
 
 
 def fullest_ssd(trio: Trio) -> float:
-    """As the metaserver knows it."""
+    """Returns the used fraction of the fullest SSD, as last reported to the metaserver."""
     disks = [one["disks"][0] for one in trio.ask("servers")["servers"] if one["class"] == "ssd"]
     return 1 - min(int(disk["free_bytes"]) for disk in disks) / (SSD_MIB * MIB)
 
@@ -42,13 +42,13 @@ def says_full(trio: Trio) -> bool:
 
 
 def chunks_to_move(trio: Trio) -> int | None:
-    """None: they are not counted yet."""
+    """Returns how many chunks the policies still have to move, or None if the metaserver has not counted them yet."""
     counts = trio.ask("policy show shoal:/").get("policies", {})
     return counts["left_chunks"] if counts.get("counted_time") else None
 
 
 def await_rest(trio: Trio) -> None:
-    """By a count that begins after this call."""
+    """Waits until no chunk is left to move or repair, according to a count that is newer than this call."""
     earlier = trio.ask("policy show shoal:/")["policies"]["counted_time"]
 
     def rests() -> bool:
@@ -91,7 +91,8 @@ def write_five_times_the_ssds(trio: Trio) -> None:
 
 
 def change_a_snapshotted_file(trio: Trio) -> None:
-    """The SSDs have no room for its copy."""
+    """A write to a file in a snapshot copies its chunk. The SSDs have no room, so the copy must go to spinning
+    disks."""
     trio.client.run("shoal snapshot create /tmp/mnt before")
     trio.client.run("printf f | dd of=/tmp/mnt/first conv=notrunc,fsync")
     await_rest(trio)
@@ -99,7 +100,8 @@ def change_a_snapshotted_file(trio: Trio) -> None:
 
 
 def remember_what_is_evicted(trio: Trio) -> None:
-    """On a slow machine, chunks have become old enough to be evicted already, so the SSDs are filled again first."""
+    """Checks that a restarted metaserver remembers which chunks it has decided to evict from the full SSDs. On a slow
+    machine, some chunks have been evicted already, so the SSDs are filled again first."""
     await_that("the moves are over", lambda: trio.ask("rebalance status")["state"] in ("balanced", "uneven"), 60)
     trio.client.run("shoal rebalance stop")
     if refill := {f"refill{number}": "4M" for number in range(int((0.87 - fullest_ssd(trio)) * SSD_MIB / 4))}:
@@ -108,7 +110,7 @@ def remember_what_is_evicted(trio: Trio) -> None:
     build_wrong_clock(trio.meta.root / "root/tomorrow.so", 1)
     trio.start_metaserver(tomorrow := "LD_PRELOAD=/root/tomorrow.so ASAN_OPTIONS=verify_asan_link_order=0")
     await_that("chunks are evicted", lambda: chunks_to_move(trio))
-    trio.client.run("shoal policy pause")  # so that they can't be evicted anew
+    trio.client.run("shoal policy pause")  # so that the restarted metaserver can't decide the evictions anew
     trio.client.run("shoal rebalance set --threshold 3")
     trio.start_metaserver(tomorrow)
     await_that("the chunks are counted", lambda: chunks_to_move(trio) is not None)
@@ -124,7 +126,8 @@ def empty_the_ssds(trio: Trio) -> None:
 
 
 def move_nothing_back(trio: Trio) -> None:
-    """Although there is room now, and a write to a snapshotted file makes a young copy of its chunk."""
+    """Checks that no evicted chunk moves back to the SSDs, although they have room now, and although a write to a file
+    in a snapshot makes a new copy of its chunk."""
     trio.client.run("printf s | dd of=/tmp/mnt/coded/synced bs=1 seek=20M conv=notrunc,fsync")
     await_rest(trio)
     assert classes_of(trio, "coded/synced") == {"hdd"}
@@ -136,7 +139,7 @@ def move_nothing_back(trio: Trio) -> None:
 
 
 def replace_an_ssd(trio: Trio) -> None:
-    """Repairs put its replicas on the spinning disk. Only those of small files return."""
+    """Replaces a dead SSD. Repairs put its replicas on a spinning disk, and only those of small files may move back."""
     m3 = trio.servers[2]
     await_that("the evicted replicas are deleted", lambda: fullest_ssd(trio) < 0.5)
     write(trio, {"young": "2M"})
@@ -160,7 +163,7 @@ def read_everything(trio: Trio) -> None:
 def fill_the_ssds_with_small_files(trio: Trio) -> None:
     write(trio, {f"small/more{number}": "1M" for number in range(SSD_MIB * 9 // 10)})
     await_that("health says so", lambda: says_full(trio))
-    trio.client.run("shoal policy set shoal:/ --keep-small 64KiB --recursive")  # as it advises
+    trio.client.run("shoal policy set shoal:/ --keep-small 64KiB --recursive")  # follows the advice of `shoal health`
     await_that("health is content", lambda: not says_full(trio))
 
 

@@ -1,9 +1,9 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""Three metaservers on machines of their own, made with the commands of docs/admin/standbys.md: standbys.py PACKAGES
+"""Tests three metaservers on separate machines, set up as docs/admin/standbys.md says: standbys.py PACKAGES
 
-PACKAGES is the folder with the Debian packages, or a build directory to make them of. A program on a fourth machine
-writes all the while, and sees no error: from one metaserver to three, while the primary's cable is pulled or cut in one
-direction, and while a machine that is lost for good is replaced.
+PACKAGES is the folder with the Debian packages, or a build directory. A program on a fourth machine writes throughout
+and must see no error: while one metaserver becomes three, while the primary is cut off in one or both directions, and
+while a lost machine is replaced.
 """
 import json
 import pathlib
@@ -16,17 +16,17 @@ from hosts import Host, Network, inside_namespaces
 from junit import reported
 from support.wait import await_that
 
-TAKE_OVER = 5 + 3  # seconds: as promised, and what a busy machine may add
+TAKE_OVER = 5 + 3  # seconds: the documented takeover time, plus slack for a busy machine
 TOO_SLOW = f"[timing] the writer waited for {TAKE_OVER} s or more"
 
 
 def typed(machines: str) -> list[str]:
-    """The commands of the page for those machines."""
+    """Returns the commands that docs/admin/standbys.md gives for `machines`, changed so that apt does not prompt."""
     return [line.replace("apt install", "apt install --yes") for line in commands("admin/standbys.md", machines)]
 
 
 class Writer:
-    """Makes directories and syncs them, one after the other; none of that needs a chunkserver."""
+    """Creates and syncs directories in a loop, and records when each was done. This needs no chunkserver."""
 
     def __init__(self, client: Host) -> None:
         self.client, self.times = client, client.root / "root/times"
@@ -121,7 +121,7 @@ def replace(network: Network, lost: Host, client: Host) -> None:
 def main() -> None:
     network, servers, client = set_up(pathlib.Path(sys.argv[1]).resolve())
     await_well(client)
-    writer = Writer(client)  # its mount knows only m1
+    writer = Writer(client)  # the client's mount knows only the address of m1
     step("from one to three")
     assert writer.longest_wait(lambda: make_three(servers, client)) < TAKE_OVER, TOO_SLOW
     for host in (*servers, client):

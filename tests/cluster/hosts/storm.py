@@ -1,17 +1,17 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""The storm of tests/fault over four machines: storm.py BUILD [--seconds N] [--seed N] [--faults KIND,KIND...]
+"""Runs the storm test of tests/fault on four machines: storm.py BUILD [--seconds N] [--seed N] [--faults KIND,KIND...]
 
-BUILD is a build directory, of which packages are made. Three machines have the cluster; the storm's actors are on the
-fourth, and never hear of what happens to the networks between them:
-  cable         no packet passes
+BUILD is a build directory, from which packages are made. Three machines run the cluster, and the storm's workloads run
+on the fourth. These network faults are injected:
+  cable         no packet passes to or from a machine
   away          a server's cable is pulled for more than a minute
-  deaf, mute    nothing reaches the machine, or nothing leaves it
-  loss          a tenth of its packets gets lost
-  slow          its cable carries 10 Mbit/s
-  moved         it gets another address
-  apart         two servers can't reach each other, but everybody else
-  far           the actors are 50 ms away
-and servers are killed and frozen. No call may fail, and in the end everything is there.
+  deaf, mute    nothing reaches a machine, or nothing leaves it
+  loss          a tenth of a machine's packets are lost
+  slow          a machine's link is limited to 10 Mbit/s
+  moved         a machine gets another address
+  apart         two servers can't reach each other, but both reach everybody else
+  far           the workloads' round trip takes 50 ms
+Servers are also killed and frozen. No call may fail, and no data may be missing at the end.
 """
 import functools
 import os
@@ -28,12 +28,13 @@ from hosts import SPACE, Failed, Host, Network, inside_namespaces
 
 
 class Faults:
-    """Does what the storm asks for with `ssh faults ...`: see CommandFaults in tests/fault/faults.h."""
+    """Injects and undoes the faults that the storm program asks for with `ssh faults ...`. CommandFaults in
+    tests/fault/faults.h describes the protocol."""
 
     def __init__(self, servers: list[Host], client: Host, seed: int) -> None:
         self.servers, self.client, self.random = servers, client, random.Random(seed)
         self.heal: list[Callable[[], object]] = []
-        self.milliseconds = 0  # that the fault of now is left
+        self.milliseconds = 0  # how long the current fault is to last
         self.kinds: dict[str, Callable[[], str]] = {
             "cable": lambda: self.pull(self.any()),
             "away": lambda: self.pull(self.random.choice(servers[1:]), 70_000),
@@ -89,7 +90,7 @@ class Faults:
         return host.name
 
     def move(self, host: Host) -> str:
-        """It stays there: the next time it comes back."""
+        """Switches the machine between its two addresses. Healing does not undo this; the next move does."""
         home, other = f"10.0.0.{host.address[-1]}", f"10.0.0.{host.address[-1] * 2}"
         host.move(other if host.address == home else home)
         return f"{host.name} to {host.address}"
@@ -136,7 +137,7 @@ def rage(build: pathlib.Path, network: Network, servers: list[Host], client: Hos
 
 
 def check_servers(servers: list[Host]) -> None:
-    """None has ended by itself."""
+    """Checks that every server process still runs, and that its log shows no crash."""
     for host in servers:
         for unit in ["shoal-chunkserver", *(["shoal-metaserver"] if host is servers[0] else [])]:
             host.run(f"test -e /proc/$(cat /run/{unit}.pid)/exe && "
@@ -144,10 +145,10 @@ def check_servers(servers: list[Host]) -> None:
 
 
 def keep_logs(network: Network) -> pathlib.Path:
-    """They go with the machines otherwise."""
+    """Copies the machines' logs, which would vanish with the machines, to a new temporary folder and returns it."""
     kept = pathlib.Path(tempfile.mkdtemp(prefix="shoal-storm-"))
     for host in network.hosts.values():
-        logs = SPACE / host.name / "changes/var/log"  # not those of the system below
+        logs = SPACE / host.name / "changes/var/log"  # the overlay's upper layer, without the real system's logs
         for path in [*logs.glob("shoal-*.log"), *logs.glob("shoal/*.log")]:
             shutil.copy(path, kept / f"{host.name}-{path.name}")
     return kept

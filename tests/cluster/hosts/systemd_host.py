@@ -1,4 +1,4 @@
-"""A machine of hosts.py that boots a real systemd, in systemd-nspawn."""
+"""A simulated machine (Host in hosts.py) that boots a real systemd, in systemd-nspawn."""
 import atexit
 import contextlib
 import os
@@ -24,7 +24,7 @@ def _remove(group: pathlib.Path) -> None:
 
 
 def _remove_abandoned() -> None:
-    """A test that is killed leaves its control groups behind."""
+    """Removes empty control groups older than an hour, which killed tests have left behind."""
     for group in CGROUPS.glob("shoal-test-*"):
         with contextlib.suppress(OSError):
             if group.stat().st_mtime < time.time() - 3600 and "populated 0" in (group / "cgroup.events").read_text():
@@ -36,7 +36,7 @@ class SystemdHost(Host):
     BINDS: tuple[str, ...] = ("/dev/fuse", f"{SPACE}/wire:/run/wire")
 
     def _forget_this_system(self) -> None:
-        """None of its services or disks belong to the new machine."""
+        """Removes the real system's enabled services, fstab and machine id, which the overlay would pass on."""
         shutil.rmtree(self.root / "etc/systemd/system")
         outside("systemctl", "--quiet", f"--root={self.root}", "enable", "remote-fs.target")  # as Debian does
         for links in self.root.glob("etc/rc?.d"):
@@ -51,7 +51,7 @@ class SystemdHost(Host):
         if not (CGROUPS / "cgroup.controllers").exists():
             outside("mount", "-t", "cgroup2", "none", str(CGROUPS))
         _remove_abandoned()
-        if not os.path.ismount(NSPAWN):  # other tests have machines of the same names
+        if not os.path.ismount(NSPAWN):  # keep nspawn's state private: other tests use the same machine names
             NSPAWN.mkdir(parents=True, exist_ok=True)
             outside("mount", "-t", "tmpfs", "nspawn", str(NSPAWN))
         self.group = group = pathlib.Path(tempfile.mkdtemp(prefix="shoal-test-", dir=CGROUPS))
@@ -81,4 +81,4 @@ class SystemdHost(Host):
     def power_off(self) -> None:
         os.kill(self.pid, signal.SIGRTMIN + 4)
         self.anchor.wait(120)
-        subprocess.run(["ip", "link", "delete", self.name], stderr=subprocess.DEVNULL)  # or it has gone by itself
+        subprocess.run(["ip", "link", "delete", self.name], stderr=subprocess.DEVNULL)  # the link may be gone already

@@ -1,8 +1,8 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""A cluster of three machines and a client, set up as docs/start/install.md says: three_machines.py PACKAGES
+"""Tests a cluster of three machines and a client, set up as docs/start/install.md says: three_machines.py PACKAGES
 
-PACKAGES is the folder with the Debian packages, or a build directory to make them of. Checks that all works, that
-nothing can be read on the wire, and that programs go on while a firewall is closed and a cable pulled.
+PACKAGES is the folder with the Debian packages, or a build directory. Checks that the cluster works, that its traffic
+is encrypted, and that programs keep working while a firewall blocks a port or a cable is pulled.
 """
 import json
 import pathlib
@@ -20,7 +20,8 @@ SECRET = "These words stand in a file. "
 
 
 def check_wire(network: Network, servers: list[Host], client: Host) -> None:
-    """What is written on one machine is read on another, and whoever listens between them learns nothing."""
+    """Checks that files written on one machine can be read on another, and that neither their content, their names nor
+    the key can be read on the network."""
     key = (servers[0].root / "etc/shoal/cluster.key").read_text()[:64]
     with network.overheard() as wire:
         client.run("echo not private > /dev/udp/10.0.0.1/9")
@@ -36,7 +37,7 @@ def check_wire(network: Network, servers: list[Host], client: Host) -> None:
 
 
 def check_firewall(servers: list[Host], client: Host) -> None:
-    """A closed port has a name, and the command that opens it."""
+    """Checks that `shoal health` reports a chunkserver's blocked port, with a command that opens it."""
     closed = servers[2]
     closed.run("nft -f /etc/nftables.conf && nft insert rule inet filter input tcp dport 7610 drop")
     closed.run("systemctl restart shoal-chunkserver")
@@ -57,7 +58,7 @@ def check_firewall(servers: list[Host], client: Host) -> None:
 
 
 def check_refusal(servers: list[Host], client: Host) -> None:
-    """The metaserver's port is closed for the laptop, which says how to open it."""
+    """Checks that a client to which the metaserver's port is blocked prints a command that opens it."""
     servers[0].run("nft -f /etc/nftables.conf && "
                    f"nft insert rule inet filter input ip saddr {client.address} tcp dport 7600 drop")
     said = client.run("shoal status 2>&1; test $? = 3")
@@ -69,7 +70,7 @@ def check_refusal(servers: list[Host], client: Host) -> None:
 
 
 def get(host: Host, url: str) -> tuple[int, str]:
-    """What a program on that machine gets."""
+    """Fetches `url` from the machine `host`, and returns the HTTP status and body."""
     program = ("import sys, urllib.request, urllib.error\n"
                "try: answer = urllib.request.urlopen(sys.argv[1])\n"
                "except urllib.error.HTTPError as error: answer = error\n"
@@ -79,7 +80,8 @@ def get(host: Host, url: str) -> tuple[int, str]:
 
 
 def check_http(servers: list[Host], client: Host) -> None:
-    """Other machines get metrics where a setting says so, and the page by `shoal web` alone."""
+    """Checks that the `http` setting lets other machines get a server's metrics and /healthz, but not its status page.
+    They get the cluster's status through `shoal web`."""
     m3 = servers[2]
     m3.run("echo 'http = [::]:7611' >> /etc/shoal/chunkserver.conf && systemctl restart shoal-chunkserver")
     await_that("m3 is back", lambda: m3.succeeds("python3 -c 'import socket; "
@@ -100,7 +102,8 @@ def check_http(servers: list[Host], client: Host) -> None:
 
 
 def check_names(servers: list[Host], client: Host) -> None:
-    """The metaserver may have a name: of all its addresses one that answers is taken, and they may change."""
+    """Checks that a mount can reach the metaserver by host name: it must use whichever of the name's addresses answers,
+    and follow the name to a new address."""
     mount = "/mnt/named"
     known = (client.root / "etc/hosts").read_text()
     client.write("/etc/hosts", known + "10.0.0.77 files.test\nfd00::1 files.test\n")
@@ -116,7 +119,7 @@ def check_names(servers: list[Host], client: Host) -> None:
 
 
 def check_plain(network: Network, servers: list[Host], client: Host) -> None:
-    """A network that its key files call private carries what is written as it is."""
+    """Checks that traffic is not encrypted within a network that the key files declare as `plain`."""
     for host in (*servers, client):
         host.run("echo 'plain = 10.0.0.0/24' >> /etc/shoal/cluster.key")
     servers[0].run("systemctl restart shoal-metaserver")
@@ -131,7 +134,7 @@ def check_plain(network: Network, servers: list[Host], client: Host) -> None:
 
 
 def check_cables(servers: list[Host], client: Host) -> None:
-    """A machine without power: nobody hears from it, and programs go on within seconds."""
+    """Pulls a chunkserver's cable, as if it had lost power. Writes must go on after less than 12 s."""
     writer = client.start("for i in $(seq 60); do echo $i > /mnt/shoal/n$i && sync /mnt/shoal/n$i || exit 1; "
                           "date +%s.%N; sleep 0.1; done")
     time.sleep(1)
@@ -147,7 +150,7 @@ def check_cables(servers: list[Host], client: Host) -> None:
 
 
 def check_setup(servers: list[Host]) -> None:
-    """`shoal setup` adds the standbys, in any order of the machines, and never only one."""
+    """Checks that `shoal setup` adds standbys only once it has run on all three machines, even out of order."""
     m1, m2, m3 = servers
     for host in m2, m1:
         assert "run 'shoal setup' on 10.0.0.3" in host.run("shoal setup")

@@ -1,4 +1,5 @@
-"""timed_io.py write|read SEED PATH...: overwrites and syncs each file, or checks it. Prints the seconds of each."""
+"""timed_io.py write|read SEED PATH...: overwrites and syncs each file, or checks it. Prints the seconds that each
+took."""
 import os
 import random
 import sys

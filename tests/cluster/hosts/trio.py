@@ -1,4 +1,5 @@
-"""Three machines with simulated disks, and a client, without packages. The first one also runs the metaserver."""
+"""Starts a cluster on three machines with simulated disks, and a client, without packages. m1 also runs the
+metaserver."""
 import contextlib
 import json
 import pathlib
@@ -11,7 +12,7 @@ from cluster import await_well, step
 from hosts import HERE, SPACE, Host, Network
 
 sys.path.append(str(HERE.parents[1] / "bench"))
-import slow_disk as slow_disk  # noqa: E402  # for the tests that import this module, too
+import slow_disk as slow_disk  # noqa: E402  # re-exported for the tests that import this module
 
 MIB = 1 << 20
 PORTS = {"hdd": 7610, "ssd": 7612}
@@ -19,7 +20,8 @@ METRICS = "import sys, urllib.request as u; print(u.urlopen('http://127.0.0.1:' 
 
 
 class Trio:
-    """Each machine has the chunkserver NAME-hdd on its disk. With `ssd_mib` it also has NAME-ssd, in memory."""
+    """Each machine runs the chunkserver NAME-hdd on a simulated disk and, if `ssd_mib` is not 0, NAME-ssd on a
+    tmpfs."""
 
     def __init__(self, network: Network, programs: pathlib.Path, disks: list[pathlib.Path], ssd_mib: int) -> None:
         self.servers = [network.add(f"m{n}", f"10.0.0.{n}") for n in (1, 2, 3)]
@@ -43,22 +45,22 @@ class Trio:
                  f"--listen [::]:{PORTS[kind]} --log-file /tmp/{kind}.log --pid-file /tmp/{kind}.pid {options}")
 
     def start_metaserver(self, environment: str = "") -> None:
-        """Stops the one that runs first."""
+        """Starts the metaserver with the variables in `environment`. If one is running, stops it first."""
         self.meta.run("if [ -s /tmp/meta.pid ]; then pid=$(cat /tmp/meta.pid); kill $pid; "
                       "while [ -e /proc/$pid/exe ]; do sleep 0.05; done; fi")
-        # Backups of the metadata would count among the chunkservers' requests.
+        # Turn off metadata backups to the chunkservers, which would add to the I/O that the tests count.
         self.meta.run(f"{environment} shoal-metaserver --daemon --data /tmp/meta --cluster-backup-every 0 "
                       "--log-file /tmp/meta.log --pid-file /tmp/meta.pid")
 
     def mount(self, host: Host) -> None:
-        """Anew, so that nothing is cached."""
+        """Mounts the cluster at /tmp/mnt on `host`. An existing mount is unmounted first, so that nothing is cached."""
         host.run("! mountpoint -q /tmp/mnt || shoal umount /tmp/mnt; shoal mount /tmp/mnt --log-file /tmp/mount.log")
 
     def ask(self, command: str) -> Any:
         return json.loads(self.client.run(f"shoal {command} --json 2> /dev/null || true"))
 
     def counts(self, kind: str, *names: str) -> list[float]:
-        """For each machine, the sum of these metrics of one of its chunkservers."""
+        """Returns, for each machine, the sum of the metrics `names` of its chunkserver of class `kind`."""
         pattern = rf"^shoal_chunkserver_(?:{'|'.join(names)})(?:{{.*}})? (\S+)$"
         pages = [host.run(f'python3 -Sc "{METRICS}" {PORTS[kind] + 1}') for host in self.servers]
         found = [re.findall(pattern, page, re.MULTILINE) for page in pages]
@@ -85,7 +87,7 @@ def three_machines(programs: pathlib.Path, disk: slow_disk.Model, disk_mib: int,
 
         @undo.callback
         def destroy_hosts() -> None:
-            for host in list(network.hosts.values()):  # they hold the disks
+            for host in list(network.hosts.values()):  # the machines keep the disks busy, so they must go first
                 host.destroy()
 
         yield Trio(network, programs, disks, ssd_mib)

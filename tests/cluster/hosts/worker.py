@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Writes, syncs, reads and checks files until the file STOP is there: worker.py DIR STOP SIZE
+"""Writes, syncs, reads and checks files of SIZE bytes until the file STOP exists: worker.py DIR STOP SIZE
 
-Then it prints a JSON object: how many files it has written, and the longest that one call took. Any error ends it.
+Then it prints a JSON object with the number of files written, and its longest step. Any error ends it.
 """
 import json
 import os
@@ -32,7 +32,7 @@ def main() -> None:
             other = choose.randrange(count)
             step = f"read {other}"
             with open(f"{directory}/{other}", "rb") as file:
-                # Not from the page cache.
+                # Drop the cached pages, so that the read goes to the cluster.
                 os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
                 assert file.read() == content(other, size), f"{directory}/{other} is not what was written"
             if choose.random() < 0.5:

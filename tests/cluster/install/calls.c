@@ -1,4 +1,4 @@
-/* Calls everything that shoal.h has: calls CONFIG. Prints "done" when it does what it is to do. */
+/* Exercises the C API of shoal.h against a cluster. Usage: calls CONFIG. Prints "done" if all checks pass. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -39,7 +39,7 @@ static shoal_fs* connect_to(const char* config) {
   return fs;
 }
 
-/* What an asynchronous call has given. */
+/* Passes the result of an asynchronous call from its callback to the waiting thread. */
 struct answer {
   pthread_mutex_t lock;
   pthread_cond_t came;
@@ -349,7 +349,7 @@ static void change_feeds(shoal_fs* fs) {
   EXPECT(shoal_close_feed(feed) == 0 && shoal_rmdir(fs, "/feed") == 0);
 }
 
-/* A child that uses what is its parent's gets errors; with a connection of its own it works. */
+/* After fork, the parent's connection and files must fail with ENOTCONN in the child. A new connection must work. */
 static void forks(shoal_fs* fs, const char* config) {
   int status;
   struct shoal_stat stat;

@@ -1,5 +1,5 @@
-// Random calls on one mount, with odd arguments among them, the same on a local directory: every result must be the
-// same, and in the end the trees.
+// Makes the same random system calls, some with odd arguments, on a mount and on a local directory. Every result must
+// be the same, and so must the final trees.
 #include <dirent.h>
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -25,7 +25,7 @@ namespace {
 
 uint64_t Hash(std::string_view bytes) { return std::hash<std::string_view>()(bytes); }
 
-// "none" for one that is not there.
+// Returns the size and hash of the extended attribute `name`, or the error text if it can't be read.
 std::string Xattr(const std::string& path, const std::string& name) {
   char value[4096];
   const ssize_t size = lgetxattr(path.c_str(), name.c_str(), value, sizeof value);
@@ -42,7 +42,7 @@ std::string Xattrs(const std::string& path) {
   return fmt::format("{}", fmt::join(all, " "));
 }
 
-// What there is below a directory, and itself.
+// Returns a line describing `root` and each path below it: mode, links, owner, extended attributes and content.
 std::vector<std::string> Tree(const std::string& root) {
   std::vector<std::string> paths = {root}, lines;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(root)) paths.push_back(entry.path());
@@ -60,7 +60,7 @@ std::vector<std::string> Tree(const std::string& root) {
   return lines;
 }
 
-// The operations of Side, and more of what programs may ask for. Owner: a test.
+// Adds rarer system calls and odd arguments to the random operations of Side (tests/cluster/support/side.h).
 class Calls : public Side {
  public:
   using Side::Side;
@@ -121,8 +121,8 @@ std::string Calls::OddNames(Random& random) {
     case 2: return "unlink " + InWords(unlink(from));
     case 3:
     case 4: {
-      // ext4 changes the time of the directory, too, when it refuses to leave a whiteout: only where nothing is in the
-      // way.
+      // RENAME_WHITEOUT is only used with flags that forbid replacing the target. When ext4 refuses such a replacement,
+      // it still changes the directory's times, and Shoal does not.
       static constexpr unsigned kFlags[] = {0,
                                             0,
                                             RENAME_NOREPLACE,
@@ -134,7 +134,8 @@ std::string Calls::OddNames(Random& random) {
       const unsigned flags = kFlags[number % std::size(kFlags)];
       std::string text =
           fmt::format("rename with {} ", flags) + InWords(renameat2(AT_FDCWD, from, AT_FDCWD, to, flags));
-      struct stat st {};  // docs/reference/posix.md: devices can't be opened
+      // Remove a whiteout at once. It is a character device, which the mount (nodev) would refuse to open.
+      struct stat st {};
       const std::string left = path.substr(0, path.find_last_not_of('/') + 1);
       if (lstat(left.c_str(), &st) == 0 && S_ISCHR(st.st_mode)) text += " whiteout " + InWords(unlink(left.c_str()));
       return text;
@@ -143,7 +144,7 @@ std::string Calls::OddNames(Random& random) {
     case 6: return "link what it leads to " + InWords(linkat(AT_FDCWD, from, AT_FDCWD, to, AT_SYMLINK_FOLLOW));
     case 7:
     case 8: {
-      // None leads out of the tree, with ".." behind it neither.
+      // None of these targets leads out of the test's tree, even if a path appends ".." to the link.
       const std::string targets[] = {"", "d", "d/../a", "d/a", "e/.", std::string(4000, 't'), "e/"};
       return "symlink " + InWords(symlink(targets[number % std::size(targets)].c_str(), from));
     }
@@ -165,7 +166,7 @@ std::string Calls::OddNames(Random& random) {
   }
 }
 
-// With every mode, under other masks.
+// Creates a directory, named pipe or file, with a random mode and umask.
 std::string Calls::Make(Random& random) {
   const std::string path = Path(random);
   const uint64_t number = random();
@@ -200,7 +201,8 @@ std::string Calls::OpenOddly(Random& random) {
   if (fd < 0) return std::string("open ") + strerror(errno);
   std::string text = fmt::format("open {:o} {}", fcntl(fd, F_GETFL), Look(fd, ""));
   struct stat st {};
-  if (fstat(fd, &st) == 0 && !S_ISFIFO(st.st_mode)) {  // docs/reference/posix.md: times of pipes
+  // Skip named pipes: on a mount, writing to one does not update its times (docs/reference/posix.md).
+  if (fstat(fd, &st) == 0 && !S_ISFIFO(st.st_mode)) {
     char bytes[3] = {};
     text += " read " + InWords(read(fd, bytes, sizeof bytes)) + fmt::format(" {:x}", Hash({bytes, sizeof bytes}));
     text += " write " + InWords(write(fd, "odd", 3)) + " at " + InWords(lseek(fd, 0, SEEK_CUR));
@@ -208,7 +210,7 @@ std::string Calls::OpenOddly(Random& random) {
   return text + " close " + InWords(close(fd));
 }
 
-// Reading and writing where the file's position is.
+// Makes a random read, write, seek or sync on an open file, and returns its result and the new file position.
 std::string Calls::Position(Random& random) {
   const size_t slot = Slot(random), from = Slot(random);
   const int fd = files_[slot];
@@ -245,7 +247,7 @@ std::string Calls::Position(Random& random) {
   return text + " now at " + InWords(lseek(fd, 0, SEEK_CUR));
 }
 
-// Also of files that have no name any more.
+// Makes a random call on a file descriptor. The file may have been unlinked since it was opened.
 std::string Calls::ThroughDescriptor(Random& random) {
   const size_t slot = Slot(random);
   const int fd = files_[slot];
@@ -270,7 +272,7 @@ std::string Calls::ThroughDescriptor(Random& random) {
   }
 }
 
-// Reads a directory in small pieces, goes back to some entry, and must find the same one after it.
+// Reads a directory with a small buffer, then seeks back to a random entry. The same entry as before must follow it.
 std::string Calls::Stream(Random& random) {
   const int directory = directories_[Slot(random)];
   const uint64_t number = random();
@@ -283,7 +285,7 @@ std::string Calls::Stream(Random& random) {
     int64_t place;
   };
   alignas(dirent64) char buffer[1000];
-  const size_t size = 300 + number % 700;  // the longest name fits
+  const size_t size = 300 + number % 700;  // large enough for the longest name
   auto read = [&](std::vector<Entry>* entries) {
     const ssize_t n = syscall(SYS_getdents64, fd, buffer, size);
     for (ssize_t at = 0; at < n;) {
@@ -332,7 +334,8 @@ std::string Calls::Rights(Random& random) {
       auto some = [&](int shift) { return static_cast<uint16_t>(number >> shift & 7); };
       std::vector<Entry> entries = {{1, some(0), UINT32_MAX}, {2, some(3), 1001},         {4, some(6), UINT32_MAX},
                                     {8, some(9), 1001},       {16, some(12), UINT32_MAX}, {32, some(15), UINT32_MAX}};
-      if (number >> 20 & 1) entries.erase(entries.begin() + (number >> 21 & 3));  // may be needed
+      // Sometimes drop an entry, which may make the ACL invalid.
+      if (number >> 20 & 1) entries.erase(entries.begin() + (number >> 21 & 3));
       std::string value("\2\0\0\0", 4);
       value.append(reinterpret_cast<const char*>(entries.data()), entries.size() * sizeof(Entry));
       const char* which = number >> 23 & 1 ? "system.posix_acl_access" : "system.posix_acl_default";
@@ -375,7 +378,8 @@ TEST(Alike, AMountIsLikeALocalDirectory) {
   std::unique_ptr<Cluster> cluster = Cluster::Start();
   ASSERT_NE(cluster, nullptr);
   const TempDir local;
-  const std::string& above = cluster->dir();  // of mode 0700, as what it is in
+  // It and its parent have mode 0700, so let the test's other users pass through them.
+  const std::string& above = cluster->dir();
   for (const std::string& closed : {above + "/..", above}) ASSERT_EQ(chmod(closed.c_str(), 0711), 0);
   {
     Calls ours({cluster->mount()}), theirs({local.path()});

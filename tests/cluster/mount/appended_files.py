@@ -1,4 +1,5 @@
-"""While one mount appends to a file, the others keep the pages before its end, and only while those are right."""
+"""While one mount appends to a file, other mounts must keep their cached pages of the older data, but still see every
+change to that data."""
 
 import signal
 import unittest

@@ -1,4 +1,4 @@
-// Servers and tools that people run on file systems do it on a mount, and survive what happens to it and to them.
+// Runs real applications on a mount (PostgreSQL, an NFS server and tail), also across crashes and remounts.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <pwd.h>
@@ -20,14 +20,14 @@ namespace {
     ASSERT_EQ(outcome_.exit, 0) << command << "\n" << outcome_.Text(); \
   } while (false)
 
-// Lets others than root into the cluster's directory.
+// Lets users other than root pass through the cluster's directory, so that they can reach the mount.
 void Open(const Cluster& cluster) {
   for (const std::string& closed : {cluster.dir() + "/..", cluster.dir()}) EXPECT_EQ(chmod(closed.c_str(), 0711), 0);
 }
 
 // ---- PostgreSQL ----
 
-// One in a directory of a mount. Owner: a test.
+// A PostgreSQL server whose data directory is in the cluster's mount.
 class Postgres {
  public:
   explicit Postgres(const Cluster& cluster, const std::string& name = "pg") : data_(cluster.Path(name)) {
@@ -37,17 +37,18 @@ class Postgres {
   }
   ~Postgres() {
     if (!server_) return;
-    server_->Signal(SIGQUIT);  // at once, with all that it has started
+    server_->Signal(SIGQUIT);  // immediate shutdown, including its child processes
     server_->Wait(Milliseconds(20'000));
   }
 
   static bool IsThere() { return getpwnam("postgres") && access((Programs() + "/initdb").c_str(), X_OK) == 0; }
-  // A program of it, or of the shell, as its user.
+  // Runs a shell command as the user postgres, with PostgreSQL's programs on the PATH.
   Outcome Do(const std::string& command) const { return Run(command, 120'000); }
   std::unique_ptr<Process> Begin(const std::string& command) const {
     return Process::Start({"/bin/bash", "-c", Environment() + command}, "/", user_->pw_uid);
   }
-  // As a child of the test: one that is dead and not yet waited for would still count as running.
+  // Starts the server and waits until it is ready. It runs as a child of the test, so that Kill can reap it: a later
+  // server would mistake a zombie for a running server.
   void Start(const std::string& flags = {}) {
     server_ = Begin("exec postgres -D " + data_ + " -k " + sockets_.path() + " -c listen_addresses= " + flags);
     if (!Eventually([&] { return Do("pg_isready -q").exit == 0; })) FAIL() << server_->Wait(Milliseconds(0)).Text();
@@ -67,7 +68,7 @@ class Postgres {
   int Transactions() const { return std::stoi(Value("SELECT count(*) FROM pgbench_history")); }
   void Kill() {
     const std::string pid = std::to_string(server_->pid());
-    // Its children hold its shared memory until they have ended.
+    // Wait for the server's children too. They hold its shared memory, which would keep a new server from starting.
     ASSERT_SHELL("children=$(pgrep -P " + pid + "); kill -9 " + pid +
                  " $children; for child in $children; do tail --pid=$child -f /dev/null; done");
     server_->Wait(Milliseconds(10'000));
@@ -110,7 +111,7 @@ TEST(Applications, PostgresqlLosesNothingThatWasCommitted) {
       cluster->StartMissing();
     }
     ASSERT_NO_FATAL_FAILURE(database.Start());
-    // It says how many it was told to be committed.
+    // pgbench prints how many commits the server acknowledged. All of those must have survived.
     const std::string told = "number of transactions actually processed: ";
     const size_t at = aborted.out.find(told);
     ASSERT_NE(at, std::string::npos) << aborted.Text();
@@ -126,13 +127,13 @@ TEST(Applications, PostgresqlStartsFromACloneOfEachSnapshot) {
   std::unique_ptr<Cluster> cluster = Cluster::Start();
   ASSERT_NE(cluster, nullptr);
   Open(*cluster);
-  std::vector<int> committed;  // before each snapshot
+  std::vector<int> committed;  // number of committed transactions before each snapshot
   {
     Postgres database(*cluster);
     Outcome outcome =
         database.Do("initdb -N -k -D " + database.data() + " -A trust -E UTF8 --locale=C --wal-segsize=1");
     ASSERT_EQ(outcome.exit, 0) << outcome.Text();
-    // So that tables are written and checkpoints run all the time.
+    // Small buffers and a small log, so that table writes and checkpoints happen all the time.
     ASSERT_NO_FATAL_FAILURE(database.Start("-c shared_buffers=1MB -c min_wal_size=2MB -c max_wal_size=4MB"));
     outcome = database.Do("pgbench -q -i postgres");
     ASSERT_EQ(outcome.exit, 0) << outcome.Text();
@@ -166,8 +167,8 @@ TEST(Applications, PostgresqlStartsFromACloneOfEachSnapshot) {
 
 // ---- NFS ----
 
-// nfs-ganesha, which exports a mount as docs/use/mount.md says, to this machine and at a port of its own. Owner:
-// a test. Version 6 needs Allow_Set_Io_Flusher_Fail where root lacks CAP_SYS_RESOURCE.
+// An nfs-ganesha server that exports a mount as docs/use/mount.md describes, on a free port of 127.0.0.1. Ganesha 6
+// needs Allow_Set_Io_Flusher_Fail if root lacks CAP_SYS_RESOURCE.
 class NfsServer {
  public:
   explicit NfsServer(const std::string& mount)
@@ -213,7 +214,7 @@ TEST(Applications, AnNfsExportGoesOnAfterANewMount) {
     EXPECT_EQ(Shell("nfs-cat " + nfs.Url("/d/big") + " | sha256sum").out, sum + "  -\n");
     ASSERT_SHELL("nfs-cp " + local.File("new", name) + " " + nfs.Url(name));
     EXPECT_EQ(ReadFile(cluster->mount() + name), name);
-    nfs.Stop();  // else the mount is in use
+    nfs.Stop();  // or the mount would be busy
     cluster->Remount();
     nfs.Start();
   }
@@ -228,18 +229,18 @@ TEST(Applications, TailFollowsALogThatTwoMountsWrite) {
   const TempDir local;
   const std::string log = mounts.a("log"), seen = local.path() + "/seen";
   std::ofstream(log).flush();
-  // From the first line on: by default tail begins ten lines before the end that it finds when it gets to run.
+  // `-n +1` prints from the first line. By default, a tail that starts late would show only the last ten lines.
   auto tail = Process::Start({"/bin/bash", "-c", "exec tail -n +1 -s 0.05 -F " + log + " > " + seen});
   std::string expected;
   for (const char* part : {"before", "after"}) {
-    // Lines of both are mixed anyhow, and all are whole.
+    // Both mounts append at once. Their lines may interleave in any order, but each must stay whole.
     ASSERT_SHELL("for m in '" + log + "' '" + mounts.b("log") + "'; do (for n in $(seq 300); do echo \"" + part +
                  " $m $n\"; done >> $m) & done; wait");
     for (const std::string& path : {log, mounts.b("log")}) {
       for (int n = 1; n <= 300; ++n) expected += std::string(part) + " " + path + " " + std::to_string(n) + "\n";
     }
     EXPECT_TRUE(Eventually([&] { return ReadFile(seen).size() >= expected.size(); })) << ReadFile(seen).size();
-    // Rotated, as logrotate does it, on the other mount.
+    // Rotate the log through the other mount, as logrotate would.
     ASSERT_SHELL("mv " + mounts.b("log") + " " + mounts.b("log.1") + " && touch " + mounts.b("log"));
   }
   std::ofstream(local.path() + "/expected") << expected;

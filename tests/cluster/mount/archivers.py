@@ -1,4 +1,4 @@
-"""What archivers and clean-up jobs learn from stat(2): a file's blocks, its inode number and its access time."""
+"""Tests the stat(2) fields that archivers and clean-up jobs rely on: the block count, inode number and access time."""
 
 import functools
 import os
@@ -61,7 +61,7 @@ class Archivers(unittest.TestCase):
 
     def test_a_frozen_mount_delays_no_access_time(self) -> None:
         self.make_unused("held")
-        self.site.run("ls", "-l", f"{HOME}/held")  # so the mount's leases are shared ones
+        self.site.run("ls", "-l", f"{HOME}/held")  # a second client turns the mount's exclusive leases into shared ones
         with self.site.frozen(self.mount.name):
             self.site.read(f"{HOME}/held")
         self.assertEqual(self.site.metric("metaserver", "shoal_metaserver_lease_evictions_total"), 0)

@@ -1,4 +1,4 @@
-"""What becomes of a file's bytes and times when a mount that writes it is killed, or loses its session."""
+"""Tests what happens to a file's bytes and times when a mount that writes it is killed, or loses its session."""
 
 import contextlib
 import unittest
@@ -7,12 +7,12 @@ from support.program import Program
 from support.user_site import HOMES, UserSite, home
 from support.users import ANN
 
-LARGE = 100 << 20  # two chunks: an overwrite in the first one needs no commit
+LARGE = 100 << 20  # spans two chunks, so an overwrite in the first needs no commit at the metaserver
 
 
 class DeadWriters(unittest.TestCase):
     def start(self, session_timeout: str = "30s") -> tuple[Program, Program]:
-        """A program on each of the mounts `a` and `b`."""
+        """Starts a cluster with the two mounts `a` and `b`, and returns a program running on each."""
         self.site = self.enterContext(UserSite(settings={"session-timeout": session_timeout}))
         self.a, self.b = self.site.new_mount(), self.site.new_mount()
         return self.site.program(home(self.a)), self.site.program(home(self.b))
@@ -36,13 +36,13 @@ class DeadWriters(unittest.TestCase):
             self.site.kill_mount(self.b)
         synced = on_a.run("os.fsync(fd)")
         self.assertEqual(self.stored("file")[:5], b"newer")
-        if was_buffered:  # on a busy machine, it may have been sent before the mount was frozen
+        if was_buffered:  # on a busy machine, the write may have been sent before the mount was frozen
             self.assertIn(synced, ("ESTALE", "EIO"))
 
     def test_the_synced_overwrite_of_a_killed_mount_changes_the_times(self) -> None:
         on_a, on_b = self.start()
         self.make_large_file(on_b)
-        on_b.do("os.pwrite(fd, b'older', 0); os.fdatasync(fd)")  # the next one needs no metaserver
+        on_b.do("os.pwrite(fd, b'older', 0); os.fdatasync(fd)")  # the next overwrite then needs no metaserver
         times = "status = os.stat('file'); value = f'{status.st_mtime_ns} {status.st_ctime_ns}'"
         before = on_a.run(times).split()
         on_b.do("os.pwrite(fd, b'newer', 0); os.fdatasync(fd)")
@@ -52,7 +52,8 @@ class DeadWriters(unittest.TestCase):
             self.assertGreater(int(new), int(old), name)
 
     def test_a_write_after_an_eviction_lands_behind_the_others(self) -> None:
-        """The mount still trusts its lease, and finds the append before it finds that its connection has ended."""
+        """An evicted mount wakes up still trusting its lease, and gets an append before it notices that its connection
+        has ended. The append must still land after the other mount's."""
         on_a, on_b = self.start()
         on_a.do("fd = opened('log', os.O_APPEND)")
         for turn in range(1, 6):
@@ -74,8 +75,8 @@ class DeadWriters(unittest.TestCase):
             with self.site.frozen(self.a.name):
                 self.site.run("evict", session)
                 on_b.do("fd = opened('log', os.O_APPEND); os.write(fd, b'b '); os.fsync(fd)")
-                stack.enter_context(self.site.frozen("metaserver"))  # so the mount can't learn why its connection ended
-            self.assertTrue(asker.blocks("os.stat('missing')"))  # by now the mount misses its connection
+                stack.enter_context(self.site.frozen("metaserver"))  # keeps the mount from learning of its eviction
+            self.assertTrue(asker.blocks("os.stat('missing')"))  # by now the mount has noticed the lost connection
             on_a.begin("os.write(fd, b'a '); os.fsync(fd)")
             on_a.await_blocked()
         self.assertEqual(on_a.answer(), "ok")
@@ -87,10 +88,11 @@ class DeadWriters(unittest.TestCase):
         wanted = b"a1 "
         for _ in range(2):
             with self.site.frozen(self.a.name):
-                on_b.do("fd = opened('log', os.O_APPEND); os.write(fd, b'b '); os.fsync(fd)")  # outwaits the session
+                # This append waits until the frozen mount's session has expired.
+                on_b.do("fd = opened('log', os.O_APPEND); os.write(fd, b'b '); os.fsync(fd)")
                 on_a.begin("os.write(fd, b'a '); os.fsync(fd)")
-                on_a.await_blocked()  # so the mount finds the append before it hears of its session
+                on_a.await_blocked()  # so that the mount gets the append before it learns that its session has expired
             self.assertEqual(on_a.answer(), "ok")
             self.assertEqual(self.stored("log"), wanted := wanted + b"b a ")
-            on_a.do("os.write(fd, b'a '); os.fsync(fd)")  # it has the lease again
+            on_a.do("os.write(fd, b'a '); os.fsync(fd)")  # an append with the lease regained
             wanted += b"a "

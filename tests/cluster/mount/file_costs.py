@@ -1,6 +1,6 @@
-"""Counts what the metaserver is asked while programs make, replace and read files.
+"""Counts the requests to the metaserver while programs create, replace and read files.
 
-Fails if a file costs more requests than docs/internals/early-operations.md says.
+Fails if a file costs more requests than LIMITS allows. docs/internals/early-operations.md documents the main figures.
 """
 import collections
 import os
@@ -14,15 +14,16 @@ from collections.abc import Callable
 from support.cluster_site import Site
 
 FILES = 20
-ABOUT_ALL = 4  # requests of a program that are about no file of its own: its directory, their listing
-# Sent by the clock, for many files at once, or by `shoal sync`.
+ABOUT_ALL = 4  # extra requests allowed per method and program, such as for its directory and listing
+# Requests that are not counted: they are periodic, cover many files at once, or come from `shoal sync`.
 OTHERS = {"HEARTBEAT", "INVENTORY_READY", "KEEP_ALIVE", "MARKS", "RELEASE", "STAT_FS", "SYNC_ALL"}
-# Requests for each file, by program and method.
+# The most requests allowed per file, by program and method.
 LIMITS = {
-    "tar x": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},  # owner, mode and times
-    "cp -a": {"OPEN": 1, "CREATE": 1, "SET_ATTR": 2, "COMMIT_WRITE": 1},  # OPEN: if it stays open
+    "tar x": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},  # SET_ATTR for owner, mode and times
+    # OPEN is sent only if the source stays open for a while.
+    "cp -a": {"OPEN": 1, "CREATE": 1, "SET_ATTR": 2, "COMMIT_WRITE": 1},
     "replace": {"CREATE": 1, "COMMIT_WRITE": 1, "FSYNC": 1, "RENAME": 1},
-    "overwrite": {"OPEN": 1, "GRANT_WRITE": 1, "COMMIT_WRITE": 3, "FSYNC": 2},  # twice with fsync, and a close
+    "overwrite": {"OPEN": 1, "GRANT_WRITE": 1, "COMMIT_WRITE": 3, "FSYNC": 2},  # two writes with fsync, and a close
     "rename": {"CREATE": 1, "SET_ATTR": 1, "COMMIT_WRITE": 1, "RENAME": 1},
     "tar x below a default ACL": {"CREATE": 1, "SET_ATTR": 3, "COMMIT_WRITE": 1},
     "cp -a below a default ACL": {"CREATE": 1, "SET_ATTR": 1, "SET_XATTR": 1, "COMMIT_WRITE": 1},
@@ -36,7 +37,7 @@ def mode_of(number: int) -> int:
 
 
 def replace_all(folder: pathlib.Path) -> None:
-    """As editors and databases do it, so that a power cut leaves the old file or the new one."""
+    """Replaces each file as editors and databases do: writes a new file, syncs it, and renames it over the old one."""
     for path in sorted(folder.iterdir()):
         new = path.with_suffix(".new")
         with open(new, "xb") as file:
@@ -55,7 +56,7 @@ def overwrite_all(folder: pathlib.Path) -> None:
 
 
 def rename_all(folder: pathlib.Path) -> None:
-    """As rsync does it: without a sync."""
+    """Replaces each file as rsync does: writes a new file, sets its times, and renames it without a sync."""
     for path in sorted(folder.iterdir()):
         new = path.with_suffix(".new")
         new.write_bytes(b"new" * 1000)
@@ -64,13 +65,14 @@ def rename_all(folder: pathlib.Path) -> None:
 
 
 def read_quietly(path: pathlib.Path) -> bytes:
-    """A mount sends a new access time a second later, which would be counted or not as the machine is slow or fast."""
+    """Reads a file with O_NOATIME. A mount reports a new access time a second later, and whether that request is
+    counted would depend on the machine's speed."""
     with open(os.open(path, os.O_RDONLY | os.O_NOATIME), "rb") as file:
         return file.read()
 
 
 def calls(site: Site) -> collections.Counter[str]:
-    """What the metaserver was asked, by method, when all that was written has reached it."""
+    """Syncs the mount, then returns the number of requests that the metaserver has received, by method."""
     site.run("sync", site.mnt)
     found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\d+)$', site.metrics("metaserver"), re.M)
     return collections.Counter({method: int(count) for method, count in found if method not in OTHERS})
@@ -121,7 +123,7 @@ def test_requests_to_read() -> None:
         (site.mnt / "set").mkdir()
         for number in range(100):
             (site.mnt / f"set/{number}").write_bytes(data[number : number + 108 * 1024])
-        files = sorted((site.new_mount() / "set").iterdir())  # the first mount still has its exclusive leases
+        files = sorted((site.new_mount() / "set").iterdir())  # the first mount keeps its exclusive leases
         random.Random(1).shuffle(files)
         before = calls(site)
         for path in files:
@@ -131,7 +133,7 @@ def test_requests_to_read() -> None:
 
 
 def list_with_attributes(folder: pathlib.Path) -> None:
-    """As `ls -l` and the S3 gateway do it."""
+    """Lists the folder and reads each file's extended attributes, as `ls -l` and the S3 gateway do."""
     subprocess.run(["ls", "-l", folder], stdout=subprocess.DEVNULL, check=True)
     for path in folder.iterdir():
         assert sorted(os.listxattr(path)) == ["system.posix_acl_access", "user.shoal.s3"]

@@ -1,5 +1,5 @@
-// Where a file ends, when several mounts make it longer: what was appended is read as it was written, and nothing is
-// cut off.
+// Tests the end of a file that several mounts extend: appended bytes must be read as they were written, and nothing may
+// be cut off.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <linux/aio_abi.h>
@@ -33,7 +33,7 @@ namespace {
 constexpr size_t kBlock = 4096;
 constexpr off_t kMaxFile = off_t{1} << 52;  // 4 PiB
 
-// A descriptor. Owner: a test.
+// Opens a file, and closes it on destruction. Errors fail the test.
 class File {
  public:
   File(const std::string& path, int flags) : fd_(open(path.c_str(), flags, 0644)) {
@@ -56,7 +56,7 @@ class File {
   int fd_;
 };
 
-// One block of memory as O_DIRECT wants it. Owner: a test.
+// A 4 KiB buffer filled with 'x', aligned for O_DIRECT.
 struct Block {
   Block() { memset(bytes, 'x', kBlock); }
   ~Block() { free(bytes); }
@@ -65,7 +65,7 @@ struct Block {
   void* const bytes = std::aligned_alloc(kBlock, kBlock);
 };
 
-// io_submit(2) of one block, and its result: bytes or -errno.
+// Reads or writes one block with io_submit(2), and waits for it. Returns the number of bytes, or -errno.
 int64_t Submit(int fd, uint16_t what, const Block& block, off_t offset) {
   aio_context_t context = 0;
   EXPECT_EQ(syscall(SYS_io_setup, 1, &context), 0) << strerror(errno);
@@ -95,7 +95,8 @@ class FileEnds : public testing::Test {
 };
 std::unique_ptr<TwoMounts> FileEnds::mounts_;
 
-// The kernel truncates the file after it, to the size that it knows.
+// When an asynchronous write that would extend the file fails, the kernel truncates the file to the last size it knows.
+// That must not cut off what another mount has appended since.
 TEST_F(FileEnds, AFailedAsynchronousWriteCutsNothingOff) {
   const Block block;
   const File here(a("aio"), O_RDWR | O_CREAT | O_DIRECT);
@@ -107,7 +108,7 @@ TEST_F(FileEnds, AFailedAsynchronousWriteCutsNothingOff) {
   EXPECT_EQ(Submit(here.fd(), IOCB_CMD_PWRITE, block, kMaxFile), -EFBIG);
   EXPECT_EQ(there.size(), static_cast<off_t>(kBlock + more.size()));
   EXPECT_EQ(ReadFile(a("aio")), std::string(kBlock, 'x') + more);
-  // The user's own truncation is another thing.
+  // A truncation that the program itself asks for after a failed write must still take effect.
   EXPECT_EQ(Submit(here.fd(), IOCB_CMD_PWRITE, block, kMaxFile), -EFBIG);
   EXPECT_EQ(ftruncate(here.fd(), 10), 0) << strerror(errno);
   EXPECT_EQ(there.size(), 10);
@@ -127,9 +128,10 @@ TEST_F(FileEnds, AFailedAsynchronousAppendCutsNothingOff) {
   EXPECT_EQ(there.size(), kMaxFile - 100);
 }
 
-// Appends go past the page cache, where the page at the end has zeros behind it.
+// Follows the file `reads` while one thread for each path in `appends` appends `count` lines. Appends bypass the page
+// cache, whose last page holds zeros after the old end of the file. The reader must never see those zeros.
 void ReadWhileOthersAppend(const std::string& reads, const std::vector<std::string>& appends, int count) {
-  if (const char* given = std::getenv("SHOAL_APPENDS")) count = std::atoi(given);  // an emulator needs fewer
+  if (const char* given = std::getenv("SHOAL_APPENDS")) count = std::atoi(given);  // fewer under an emulator
   const File reader(reads, O_RDONLY | O_CREAT);
   std::atomic<int> at_work = static_cast<int>(appends.size());
   std::vector<std::thread> writers;
@@ -164,7 +166,8 @@ TEST_F(FileEnds, AReaderSeesWhatItsOwnMountAppends) { ReadWhileOthersAppend(a("o
 
 TEST_F(FileEnds, AReaderSeesWhatBothMountsAppend) { ReadWhileOthersAppend(a("both"), {a("both"), b("both")}, 1000); }
 
-// The kernel puts these into its page cache, where it thinks that the file ends.
+// If O_APPEND is set with fcntl after the open, the kernel caches appended bytes at what it believes to be the end of
+// the file. Reads must still find them at the true end, after the other mount's appends.
 TEST_F(FileEnds, AppendsAfterFcntlAreReadWhereTheyAre) {
   const File here(a("later"), O_RDWR | O_CREAT), there(b("later"), O_WRONLY | O_APPEND);
   ASSERT_EQ(fcntl(here.fd(), F_SETFL, O_APPEND), 0);
@@ -182,8 +185,8 @@ TEST_F(FileEnds, AppendsAfterFcntlAreReadWhereTheyAre) {
   EXPECT_EQ(ReadFile(b("later")), expected);
 }
 
-// Linux 7.3 zeroes what it has cached between the end that it knows and the new bytes. It hears of the true end within
-// milliseconds, hence the many tries.
+// When a file grows, Linux 7.3 zeroes its cached bytes between the end that it knows and the new end. That must not
+// hide what another mount has appended there. The kernel learns the true end within milliseconds, so try many times.
 TEST_F(FileEnds, WhatAnotherMountAppendedStaysWhenTheFileGrowsHere) {
   for (int i = 0; i < 120; ++i) {
     const std::string name = "gap-" + std::to_string(i), theirs(100, 'b');
@@ -206,7 +209,8 @@ TEST_F(FileEnds, WhatAnotherMountAppendedStaysWhenTheFileGrowsHere) {
   }
 }
 
-// The same when the page came through a mapping of a descriptor whose reads and writes bypass the page cache.
+// When the file grows here, the kernel must not zero another mount's appended bytes in the cached last page. In this
+// test, that page is cached through a mapping of an O_APPEND descriptor, whose reads and writes bypass the page cache.
 TEST_F(FileEnds, WhatAnotherMountAppendedStaysInTheMappingOfAnAppender) {
   for (int i = 0; i < 60; ++i) {
     const std::string name = "mapped-" + std::to_string(i), theirs(100, 'b');
@@ -222,8 +226,8 @@ TEST_F(FileEnds, WhatAnotherMountAppendedStaysInTheMappingOfAnAppender) {
   }
 }
 
-// The same when it grew in the middle of the open: after the kernel has checked the permissions, for which it asks for
-// the attributes. A lease (fcntl(2)) makes the open wait there.
+// Another mount appends in the middle of an open here, after the kernel has fetched the attributes to check
+// permissions. Growing the file here must not zero those bytes. An fcntl(2) lease makes the open wait at that point.
 TEST_F(FileEnds, WhatAnotherMountAppendedDuringTheOpenStays) {
   for (int i = 0; i < 60; ++i) {
     const std::string name = "opening-" + std::to_string(i), theirs(100, 'b');
@@ -248,7 +252,8 @@ TEST_F(FileEnds, WhatAnotherMountAppendedDuringTheOpenStays) {
   }
 }
 
-// The last page is dropped before an append only if it may have come back since the one before.
+// Before an append, the mount drops the file's last page from the kernel's cache, but only if the page may have been
+// cached since the previous append. Reads and ordinary writes both cache it, and must not leave it stale.
 TEST_F(FileEnds, AppendsAreReadWhoeverHasCachedTheLastPage) {
   const File log(a("log"), O_WRONLY | O_CREAT | O_APPEND), other(a("log"), O_RDWR);
   std::string expected;
@@ -266,7 +271,8 @@ TEST_F(FileEnds, AppendsAreReadWhoeverHasCachedTheLastPage) {
   }
 }
 
-// Its bytes are on the chunkservers, and the metaserver has not heard of them.
+// A mount is killed when its appended bytes are on the chunkservers, but the metaserver does not have the new size. If
+// the file is extended later, that range must read as zeros.
 TEST(KilledMount, WhatItWasAppendingDoesNotShowWhenTheFileGrows) {
   TwoMounts mounts;
   Cluster& cluster = mounts.cluster();
@@ -293,7 +299,8 @@ TEST(KilledMount, WhatItWasAppendingDoesNotShowWhenTheFileGrows) {
   EXPECT_EQ(cluster.Shoal({"umount", "--force", cluster.mount()}).exit, 0);
   for (const std::string& name : names) {
     const File file(mounts.b(name), O_RDWR);
-    const auto end = static_cast<size_t>(file.size());  // a slow machine may have let it tell the size
+    // On a slow machine, the mount may have committed a larger size before it was killed.
+    const auto end = static_cast<size_t>(file.size());
     const off_t longer = 3 << 20;
     if (name == "truncated") {
       EXPECT_EQ(ftruncate(file.fd(), longer), 0) << strerror(errno);
@@ -311,10 +318,12 @@ TEST(KilledMount, WhatItWasAppendingDoesNotShowWhenTheFileGrows) {
   cluster.StartMissing();
 }
 
-// Calls for which the kernel doesn't ask where the file ends.
+// Tests calls for which the kernel uses its cached file size without asking the mount. They must soon see that another
+// mount has extended the file.
 class LongerElsewhere : public FileEnds {
  protected:
-  // `look`: what is seen of the file behind its first block.
+  // Appends two blocks through the other mount, and expects `look` to return the second. `look` reads what follows the
+  // first block of `fd`, and returns "" while it finds nothing there.
   static void Check(const std::string& name, int flags, const std::function<std::string(int fd)>& look) {
     const std::string first(kBlock, 'a'), second(kBlock, 'b');
     const File here(a(name), flags | O_CREAT);
@@ -359,7 +368,8 @@ TEST_F(LongerElsewhere, CopyFileRange) {
   });
 }
 
-// A read from memory that isn't there is EFAULT where a store by hand would be SIGBUS.
+// The mapping is read by write(2) into a pipe. Beyond the kernel's end of the file, that fails with EFAULT, where a
+// direct access would raise SIGBUS.
 TEST_F(LongerElsewhere, Mapping) {
   Check("mapped", O_RDONLY, [](int fd) {
     void* bytes = mmap(nullptr, 2 * kBlock, PROT_READ, MAP_SHARED, fd, 0);
@@ -386,7 +396,8 @@ TEST_F(LongerElsewhere, ThePositionAfterAnAppend) {
   }));
 }
 
-// The kernel doesn't tell this flag: it writes where it thinks that the file ends.
+// The kernel doesn't pass RWF_APPEND on to the mount, but writes at what it believes to be the end of the file. So the
+// append must land correctly once the kernel has learned the new size.
 TEST_F(LongerElsewhere, AppendsOfPwritev2) {
   const File here(a("flag"), O_RDWR | O_CREAT), there(b("flag"), O_WRONLY | O_APPEND);
   char byte = 'x';

@@ -1,4 +1,4 @@
-"""What a program may still do in a directory after it has lost an exclusive lock on a whole file there."""
+"""Tests what a program may still do in a directory after it has lost an exclusive lock on a whole file there."""
 
 import unittest
 
@@ -14,7 +14,8 @@ class FormerHolders(unittest.TestCase):
         self.on_a, self.on_b = (self.site.program(home(mount)) for mount in (self.a, self.b))
 
     def test_it_does_not_replace_the_work_of_its_successor(self) -> None:
-        """As Python's filelock does: lock a lock file, read, write a new file, and rename that."""
+        """Follows the pattern of Python's filelock: lock a lock file, write a new file, and rename it into place. Once
+        the lock is lost, that rename must fail, so that it can't replace the next holder's work."""
         for take in "flock", "posix", "ofd":
             with self.subTest(take):
                 self.on_a.do(f"os.makedirs('{take}/far'); os.chdir('{take}'); {take}(lock := opened('lock'))")
@@ -29,7 +30,8 @@ class FormerHolders(unittest.TestCase):
                 self.on_a.await_answer("os.rename('new', 'state'); os.chdir('..')", "ok")
 
     def test_it_does_not_begin_a_log(self) -> None:
-        """As DuckDB does: it locks the database, and creates and locks its log at the first commit."""
+        """DuckDB locks its database, and creates and locks its log at the first commit. Once the database's lock is
+        lost, locking the log must fail."""
         self.on_a.do("posix(opened('db'))")
         self.site.run("evict", self.site.session_of(self.a))
         self.on_b.do("posix(opened('db'))")

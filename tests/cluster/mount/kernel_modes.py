@@ -1,6 +1,7 @@
-"""What names cost, and how mounts share a process, with each kind of kernel.
+"""Tests the kernel's caching of names, and mounts that share a process, with the features of new and old kernels.
 
-Older kernels are imitated by leaving features out, unless SHOAL_KERNEL_MODES is "own".
+Old kernels are imitated by making the mount ignore a feature. If SHOAL_KERNEL_MODES is "own", the tests of names use
+only the running kernel's features.
 """
 
 import concurrent.futures
@@ -71,7 +72,7 @@ class Mounts(unittest.TestCase):
                 deep = self.mount(mode, f"http={address},cache_root_acl") / f"deep{mode}/2/3/4/5/6/7/8"
                 deep.mkdir(parents=True)
                 fewest = sys.maxsize
-                for _ in range(10):  # names time out in some rounds
+                for _ in range(10):  # take the best round, since cached names time out in some
                     before = requests_of(address)
                     with as_nobody():
                         for _ in range(100):
@@ -86,7 +87,8 @@ class Mounts(unittest.TestCase):
                 b.mkdir()
                 (b / "old").touch()
                 begin = time.monotonic()
-                while time.monotonic() - begin < 0.4:  # beyond the first timeout
+                # Outlast a name's first timeout (0.1 s), so that it is cached again.
+                while time.monotonic() - begin < 0.4:
                     self.assertEqual(((a / "old").exists(), (a / "new").exists()), (True, False))
                 (b / "old").rename(b / "new")
                 self.assertEqual(((a / "old").exists(), (a / "new").exists()), (False, True))

@@ -1,4 +1,4 @@
-"""What the kernel keeps of a mount beyond its caches."""
+"""Tests kernel state that outlasts a mount's caches: working directories, nested mounts, and dirty mapped pages."""
 
 import concurrent.futures
 import os
@@ -83,7 +83,8 @@ class TwoMounts(unittest.TestCase):
                 self.assertTrue((nested / "mark").exists(), f"unmounted in round {name}")
 
     def test_a_mount_that_is_killed_while_it_drops_dirty_pages_ends(self) -> None:
-        self.cluster.configure("metaserver", {"session-timeout": "5s"})  # a mount forgets its caches before that
+        # Use a short session timeout. A mount that can't reach the metaserver drops its caches before that time is up.
+        self.cluster.configure("metaserver", {"session-timeout": "5s"})
         self.cluster.restart("metaserver")
         (self.b / "file").write_bytes(bytes(65536))
         mount = self.mount()
@@ -96,7 +97,8 @@ class TwoMounts(unittest.TestCase):
             )
         )
         assert user.stdout
-        user.stdout.readline()  # nothing slow may follow, or the pages are written out before the freeze
+        # Wait until the pages are dirty. Freeze right afterwards, or they may be written back first.
+        user.stdout.readline()
         with self.cluster.frozen("metaserver"):
             self.assertTrue(holds_within(40, lambda: any(state_of(int(one.name)) == "D" for one in threads.iterdir())))
             os.kill(pid, signal.SIGKILL)

@@ -1,6 +1,6 @@
-"""Programs that hold and lose locks on two mounts, and what an operator sees of them.
+"""Tests programs that hold and lose file locks on two mounts, and the commands that show locks and evict holders.
 
-SHOAL_MOUNTER names another release's `shoal` to mount with.
+If SHOAL_MOUNTER is set, it is the path of another release's `shoal`, with which the mounts are made.
 """
 
 import contextlib
@@ -24,7 +24,7 @@ HOME = f"/{HOMES[ANN]}"
 
 
 class TwoMounts(unittest.TestCase):
-    """A cluster with the mounts `a` and `b`. The programs are Ann's, and work in her home."""
+    """A cluster with the mounts `a` and `b`. Programs run as the test user Ann, in Ann's home directory."""
 
     session_timeout = "30s"
 
@@ -38,7 +38,7 @@ class TwoMounts(unittest.TestCase):
 
     @contextlib.contextmanager
     def frozen(self, mount: pathlib.Path) -> Iterator[None]:
-        group = os.getpgid(self.site.pid(mount.name))  # of keeper and worker
+        group = os.getpgid(self.site.pid(mount.name))  # contains both of the mount's processes
         os.killpg(group, signal.SIGSTOP)
         try:
             yield
@@ -74,7 +74,7 @@ class Frozen(TwoMounts):
             seen = {kind: successor.run(f"fd = opened('{kind}'); {kind}(fd); {read}") for kind in holders}
         self.assertEqual(holders["posix"].answer(), "EIO")
         for kind, holder in holders.items():
-            holder.await_answer("os.pread(fd, 1, 5000)", "EIO")  # the kernel forgets its pages
+            holder.await_answer("os.pread(fd, 1, 5000)", "EIO")  # wait until the kernel has dropped the cached pages
             for line in ("os.pread(fd, 1, 0)", "os.pwrite(fd, b'3', 0)", "os.ftruncate(fd, 0)", "os.fsync(fd)",
                          "os.posix_fallocate(fd, 0, 9000)", "pages.flush()", f"{kind}(fd)"):
                 self.assertEqual(holder.run(line), "EIO", f"{kind}: {line}")
@@ -90,7 +90,8 @@ class Frozen(TwoMounts):
 
 class Running(TwoMounts):
     def test_a_lock_ends_with_its_command(self) -> None:
-        # While both mounts use the file, the metaserver keeps its locks, and delegates them to neither.
+        # Use the file from both mounts first, so that the metaserver manages its locks instead of delegating them to
+        # one.
         self.site.do(ANN, f"cd {home(self.a)}; touch lock; cat {home(self.b)}/lock; flock -n lock true")
         for mount in self.a, self.b:
             self.site.do(ANN, f"cd {home(mount)}; flock --timeout 20 lock true")

@@ -1,4 +1,4 @@
-"""What a program has stored into a mapping is seen by whoever locks the file after it, on any mount."""
+"""Bytes that a program stores into a shared mapping under a lock must be seen by the next lock holder, on any mount."""
 
 import unittest
 
@@ -15,7 +15,7 @@ MAP = "fd = opened('{}'); os.ftruncate(fd, 8192); pages = mmap.mmap(os.open('{}'
 class LockedMappings(unittest.TestCase):
     def setUp(self) -> None:
         self.site = self.enterContext(UserSite())
-        # A new access time would recall the leases.
+        # Use noatime, because updating an access time would recall the leases on the file.
         self.a, self.b = (self.site.new_mount("-o", "noatime") for _ in range(2))
         self.on_a, self.on_b = (self.site.program(home(mount)) for mount in (self.a, self.b))
 
@@ -26,7 +26,8 @@ class LockedMappings(unittest.TestCase):
             program.do("pages[:]")
 
     def store_and_evict(self, lock: str) -> None:
-        """The kernel may write a dirty page back at any time, so the mount is frozen until its session has ended."""
+        """Takes the lock and stores a byte into the mapping on mount `a`, then ends that mount's session. The mount is
+        frozen from before the store until then, so that the kernel can't write the page back."""
         session = self.site.session_of(self.a)
         self.on_a.do(f"{lock}; pages[0]")
         with self.site.frozen(self.a.name):
@@ -53,7 +54,8 @@ class LockedMappings(unittest.TestCase):
             self.assertEqual(self.on_b.run(f"{take}; value = pages[0]"), "65", kind)
 
     def test_a_lone_user_writes_nothing_until_another_opens_the_file(self) -> None:
-        """Its locks are delegated after a few requests."""
+        """After a few requests, the metaserver delegates the file's locks to its only user. Unlocking then writes
+        nothing back until another mount opens the file."""
         self.map_on("file", self.on_a)
         written = "chunkserver-1", "shoal_chunkserver_written_bytes_total"
         before = self.site.metric(*written)
@@ -73,7 +75,7 @@ class LockedMappings(unittest.TestCase):
 
     def test_the_stores_outlast_the_mount_if_another_has_the_file_open(self) -> None:
         self.map_on("file", self.on_a, self.on_b)
-        for _ in range(5):  # by the last one, the other mount has no lease
+        for _ in range(5):  # by the last round, the other mount has lost its lease
             self.on_a.do(f"posix(fd); pages[0] += 1; {UNLOCK['posix']}")
         self.site.kill_mount(self.a)
         self.assertEqual(self.on_b.run("posix(fd); value = pages[0]"), "5")
@@ -105,7 +107,7 @@ class LockedMappings(unittest.TestCase):
 
     def test_the_first_unlock_of_a_lone_user_costs_no_pages(self) -> None:
         self.on_a.do("fd = opened('file'); os.write(fd, b'x' * 999999); os.fsync(fd)")
-        self.on_b.do("os.stat('file')")  # so the lease is a shared one
+        self.on_b.do("os.stat('file')")  # a second client makes the first mount's lease a shared one
         self.on_a.do(f"pages = mmap.mmap(fd, 0); flock(fd); pages[:]; {UNLOCK['flock']}")
         before = self.read_bytes()
         self.on_a.do("pages[:]")

@@ -1,4 +1,5 @@
-"""A mount that has lost its leases with many files cached uses none of them, although dropping them takes a while."""
+"""A mount that has lost its leases must not serve stale data, even if it has so many files cached that dropping them
+from the kernel takes a while."""
 
 import fcntl
 import os
@@ -11,8 +12,8 @@ from support.user_site import UserSite, home
 from support.users import ANN, ROOT, acting_as
 
 COUNTERS = 10
-FILES = 10_000 // SLOWNESS**3  # dropping them takes about as long in the emulator
-BRIEF_TRUST = 3  # seconds for which a client of a cluster with standbys trusts its caches
+FILES = 10_000 // SLOWNESS**3  # fewer in the emulator, so that dropping them takes about as long
+BRIEF_TRUST = 3  # seconds for which a client trusts its caches without an answer, in a cluster with standbys
 
 
 def raise_counter(path: pathlib.Path) -> None:
@@ -24,7 +25,7 @@ def raise_counter(path: pathlib.Path) -> None:
 
 class LostLeases(unittest.TestCase):
     def start(self, files: int, metaservers: int = 1) -> None:
-        """Ann's home `a` has the counters cached, among so many other files."""
+        """Starts a cluster with two mounts. The first, `a`, caches the counter files and `files` other files."""
         self.site = self.enterContext(UserSite(1, metaservers))
         self.mount = self.site.new_mount()
         self.a, self.b = home(self.mount), home(self.site.new_mount())
@@ -32,7 +33,7 @@ class LostLeases(unittest.TestCase):
         for counter in range(COUNTERS):
             folder, names = self.a / str(counter), f"$(seq {files // COUNTERS})"
             self.site.do(ANN, f"mkdir {folder}; for name in {names}; do :>{folder}/$name; done")
-        for counter in range(COUNTERS):  # the newest leases, which tend to be dropped last
+        for counter in range(COUNTERS):  # created last, since the newest leases tend to be dropped last
             (self.a / f"counter-{counter}").write_bytes(b"0")
         self.site.do(ANN, f"shoal sync {self.a}")
         self.assertEqual(self.read(self.a), b"0" * COUNTERS)
@@ -47,20 +48,21 @@ class LostLeases(unittest.TestCase):
                 raise_counter(mount / f"counter-{counter}")
 
     def check_counters(self, *mounts: pathlib.Path) -> None:
-        """These have yet to raise them."""
+        """Increments each counter once through each of `mounts`, and checks that all counters are then 2."""
         self.raise_counters(*mounts)
         self.assertEqual(self.read(self.b), b"2" * COUNTERS)
 
     def test_a_stall(self) -> None:
         self.start(FILES, metaservers=3)
         with self.site.frozen(self.mount.name):
-            time.sleep(BRIEF_TRUST + 0.3)  # the stall itself: nothing outside the mount shows that it is long enough
+            # Stall the mount until it stops trusting its caches. Nothing shows that from outside, so sleep.
+            time.sleep(BRIEF_TRUST + 0.3)
         self.check_counters(self.b, self.a)
 
     def test_an_eviction(self) -> None:
         self.start(FILES)
         session = self.site.session_of(self.mount)
-        with self.site.frozen(self.mount.name):  # so that it has no time for the drops
+        with self.site.frozen(self.mount.name):  # so that the mount can't drop its caches before the counters change
             self.site.run("evict", session)
             self.raise_counters(self.b)
         self.check_counters(self.a)
@@ -68,7 +70,7 @@ class LostLeases(unittest.TestCase):
     @long_only
     def test_a_restart_of_the_metaserver(self) -> None:
         self.start(210_000)
-        for counter in range(COUNTERS):  # the kernel may have forgotten some by now
+        for counter in range(COUNTERS):  # list the files again, as the kernel may have evicted some
             os.listdir(self.a / str(counter))
         with acting_as(ROOT):
             self.site.restart("metaserver")

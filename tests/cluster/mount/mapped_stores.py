@@ -1,4 +1,4 @@
-"""Mounts that store into mappings of one page keep each other's bytes."""
+"""Mounts that store into the same page through shared mappings must not overwrite each other's bytes."""
 
 import array
 import ctypes
@@ -17,7 +17,7 @@ MS_SYNC = 4
 
 
 def sync_at_once(*mappings: mmap.mmap) -> None:
-    """mmap.flush() keeps the interpreter's lock, so threads that call it would take turns."""
+    """Calls msync on all mappings at the same time. It uses ctypes, because mmap.flush() holds the GIL."""
     libc, ready = ctypes.CDLL(None, use_errno=True), threading.Barrier(len(mappings))
 
     def sync(mapping: mmap.mmap) -> None:
@@ -36,11 +36,12 @@ class MappedStores(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         cls.site = cls.enterClassContext(UserSite(settings={"session-timeout": f"{8 * SLOWNESS}s"}))
-        # A new access time would recall the leases.
+        # Use noatime, because updating an access time would recall the leases on the file.
         cls.mounts = [cls.site.new_mount("-o", "noatime") for _ in range(3)]
 
     def map_everywhere(self, data: bytes) -> list[mmap.mmap]:
-        """All mounts have read all pages, so each has a shared lease."""
+        """Creates a file with `data`, and maps it on each mount. Each mount reads all pages, and so gets a shared
+        lease."""
         self.paths = [home(mount) / self._testMethodName for mount in self.mounts]
         mappings = []
         with acting_as(ANN):
@@ -68,7 +69,7 @@ class MappedStores(unittest.TestCase):
         before = self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total")
         a[::40] = b"A" * 100
         with acting_as(ANN), open(self.paths[1], "r+b", buffering=0) as other:
-            os.pwrite(other.fileno(), b".", 1)  # recalls the page
+            os.pwrite(other.fileno(), b".", 1)  # makes the first mount write its dirty page back
             os.fsync(other.fileno())
         self.check(mappings, (b"A" + b"." * 39) * 100)
         self.assertEqual(self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total") - before, 101)
@@ -103,12 +104,13 @@ class MappedStores(unittest.TestCase):
 
 
 class ManyPages(unittest.TestCase):
-    """Kernels before 6.16 send only so many requests at once, and keep the others queued beyond a recall."""
+    """Tests the write-back of many dirty pages. Kernels before 6.16 send only a limited number of write requests at
+    once, so some may still be queued when the pages have been dropped for a lease recall."""
 
     def test_two_programs_that_sync_at_once(self) -> None:
         site = self.enterContext(UserSite())
         programs = [site.program(home(site.new_mount())) for _ in range(2)]
-        step = 2 * mmap.PAGESIZE  # neighbouring pages would share a request
+        step = 2 * mmap.PAGESIZE  # every second page, since adjacent pages would share a write request
 
         def together(line: str) -> None:
             for number, program in enumerate(programs):

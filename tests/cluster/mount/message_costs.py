@@ -1,4 +1,4 @@
-"""How many messages all processes send for a new small file, counted as TCP segments with data."""
+"""Checks that a new small file costs at most two messages in the whole cluster, counted as TCP segments with data."""
 
 import os
 import time
@@ -8,7 +8,9 @@ import pytest
 from support.cluster_site import Site
 
 FILES = 3000
-BUSY = 1400  # files a second; groups leave after some milliseconds, so a slower program fills none
+# Files per second below which a round is not judged. The client sends files in batches after a few milliseconds, so a
+# slower program does not fill them.
+BUSY = 1400
 
 
 def segments() -> int:

@@ -1,4 +1,4 @@
-"""mount(8) and umount(8) with Shoal's helpers, as root and as an ordinary user."""
+"""Tests mount(8) and umount(8) with Shoal's helper programs, as root and as an ordinary user."""
 
 import os
 import pathlib
@@ -9,7 +9,8 @@ import unittest
 from support.cluster_site import Site
 from support.environment import PROGRAMS, needs_root
 
-# In a mount namespace, so that the machine keeps its own helpers, users and fstab. Its /dev/fuse may be root's alone.
+# Precedes each test script. It overlays /etc and /sbin in a private mount namespace, so that the machine's own helpers,
+# users and fstab stay untouched. It also replaces /dev/fuse, which may be accessible only to root.
 INSTALL = """
 for folder in /etc "$(realpath /sbin)"; do
   mount -t overlay -o "lowerdir=$PWD/${folder##*/}:$folder" installed "$folder"

@@ -1,4 +1,4 @@
-"""Directories in a user's home that another mount moves while they are in use."""
+"""Tests directories that are in use on one mount while another mount moves them."""
 
 import ctypes
 import os
@@ -14,7 +14,7 @@ AT_FDCWD = -100
 
 
 class CachedNames(unittest.TestCase):
-    """The mount `here`, which has the options, uses the directories. The mount `there` moves them."""
+    """The mount `here`, made with `options`, uses the directories. The mount `there` moves them."""
 
     left_out = ""
     options: tuple[str, ...] = ()
@@ -31,7 +31,7 @@ class CachedNames(unittest.TestCase):
         self.here.mkdir()
 
     def move_by_turns(self, top: str, below: str, rounds: int) -> None:
-        """Both mounts move `top`/from/dir around while the file `below` it is open."""
+        """The two mounts take turns moving the directory `top`/from/dir, while its file `below` is open."""
         here, there = self.here / top, self.there / top
         file = here / "from/dir" / below
         for directory in file.parent, here / "to", here / "end":
@@ -48,25 +48,29 @@ class CachedNames(unittest.TestCase):
                 (here / "from/dir" / left).rmdir()
 
     def check_followed(self) -> None:
-        """An open directory has its new path after ten equal system calls with that path."""
+        """Moves an open directory through the other mount, and stats its new path ten times with identical arguments.
+        The open descriptor must then show the new path."""
         for name in "from/dir", "to":
             (self.here / name).mkdir(parents=True, exist_ok=True)
         in_use = os.open(self.here / "from/dir", os.O_RDONLY | os.O_DIRECTORY)
         self.addCleanup(os.close, in_use)
         (self.there / "from/dir").rename(self.there / "to/dir")
         moved, libc = bytes(self.here / "to/dir"), ctypes.CDLL(None)
-        # The mount compares all six registers of a call. access(2) would also check with root's real id.
+        # Call fstatat with all six arguments fixed, because the mount compares them all to recognise a retried call.
+        # access(2) would not do: it checks with the real user id, which is root's.
         status, zero = ctypes.create_string_buffer(256), ctypes.c_long(0)
         for _ in range(10):
             self.assertEqual(libc.fstatat(AT_FDCWD, moved, status, zero, zero, zero), 0)
         self.assertEqual(os.readlink(b"/proc/self/fd/%d" % in_use), moved)
 
     def test_they_can_be_moved_again(self) -> None:
-        """The kernel can't take one from its old place during a rename."""
+        """Renames a directory that the other mount has just moved. That is hard because the kernel can't move its
+        cached entry to the new place during a rename."""
         self.move_by_turns("top", "file", 3)
 
     def test_they_are_found_while_other_threads_rename(self) -> None:
-        """Nor during another thread's rename, which the mount can't foresee."""
+        """The kernel can't move a directory's cached entry while another thread renames something, and the mount can't
+        foresee that. Lookups must still find the directory."""
 
         def move(below: str) -> None:
             for number in range(9):
@@ -76,7 +80,8 @@ class CachedNames(unittest.TestCase):
             list(pool.map(move, ("file", "a/file", "a/b/c/file")))
 
     def test_they_keep_their_users_if_a_call_is_repeated(self) -> None:
-        """That looks like the kernel's second attempt, which would leave the open directory behind as "(deleted)"."""
+        """A repeated call looks like the kernel's retry after a failed move. If the mount mistook it for one, the open
+        directory would show as "(deleted)"."""
         self.check_followed()
 
     def test_they_keep_their_users_if_they_replace_another(self) -> None:
@@ -102,12 +107,12 @@ class CachedNames(unittest.TestCase):
 
 
 class NoExpiry(CachedNames):
-    """As before Linux 6.2."""
+    """Runs the tests as on kernels before Linux 6.2, which can't expire cached names."""
 
     left_out = "mount:expiry"
 
 
 class NoNames(CachedNames):
-    """As the CSI driver mounts."""
+    """Runs the tests without cached names, which is how the Kubernetes (CSI) driver mounts."""
 
     options = "-o", "entry_timeout=0,negative_timeout=0"

@@ -1,4 +1,4 @@
-"""Counts what the kernel and the metaserver are asked while programs make, list and remove names."""
+"""Counts the kernel's requests to a mount, and the mount's to the metaserver, as names are made, listed and removed."""
 import collections
 import concurrent.futures
 import itertools
@@ -16,11 +16,11 @@ from support.cluster_site import Site
 from support.dev_cluster import free_address
 from support.wait import await_that
 
-PAGE = 1024  # entries that a mount fetches at once
+PAGE = 1024  # directory entries that a mount fetches in one request
 
 
 class Counted:
-    """A mount with nothing cached, and its counters."""
+    """A new mount, with nothing cached, and access to its metrics."""
 
     def __init__(self, site: Site, left_out: str = "", source: str = "") -> None:
         self.address = free_address()
@@ -32,7 +32,7 @@ class Counted:
             return str(page.read().decode())
 
     def requests(self) -> collections.Counter[str]:
-        """The kernel's."""
+        """Returns the number of FUSE requests that the kernel has sent to the mount, by operation."""
         found = re.findall(r'^shoal_mount_request_seconds_count\{op="(\w+)"\} (\d+)$', self.metrics(), re.M)
         return collections.Counter({request: int(count) for request, count in found})
 
@@ -64,7 +64,7 @@ def fill(folder: pathlib.Path, files: int) -> None:
 
 
 def long_listing(folder: pathlib.Path) -> list[tuple[object, ...]]:
-    """In the order of readdir(3)."""
+    """Returns the name and attributes of each entry of `folder`, in the order of readdir(3)."""
     shown = operator.attrgetter("st_ino", "st_mode", "st_nlink", "st_uid", "st_size", "st_mtime_ns", "st_ctime_ns")
     return [(entry.name, entry.inode(), entry.is_dir(), shown(entry.stat())) for entry in os.scandir(folder)]
 
@@ -75,13 +75,14 @@ def test_a_mount_lists_what_it_has_made_as_the_metaserver_does(cluster: Site) ->
     (folder / "below").mkdir()
     (folder / "0").unlink()
     (folder / "1").rename(folder / "renamed")
-    (folder / "renamed").stat()  # the answer to a synchronous rename has no attributes
+    (folder / "renamed").stat()  # caches its attributes, which a synchronous rename does not return
     before = calls(cluster, "READ_DIR")
     listed = long_listing(folder)
     assert calls(cluster, "READ_DIR") == before
     assert listed == long_listing(other)
 
-    # The metaserver continues a listing that the mount has begun.
+    # A change by the other mount interrupts a listing from the mount's cache. The metaserver must continue it at the
+    # right place.
     (folder / "2").unlink()
     names = os.listdir(folder)
     last_file = next(name for name in reversed(names) if name != "below")
@@ -97,7 +98,8 @@ def test_a_long_listing_recalls_the_leases_of_a_writer_together(cluster: Site) -
     folder, other = cluster.new_mount() / "written", cluster.new_mount() / "written"
     fill(folder, files)
     recalls = "shoal_metaserver_lease_recalls_total"
-    recalled = cluster.metric("metaserver", recalls)  # first: after slow answers, the listing itself recalls them
+    # Read the count before listing: if the metaserver has seemed slow, the listing itself recalls the leases.
+    recalled = cluster.metric("metaserver", recalls)
     names = os.listdir(other)
     before = calls(cluster, "LOOKUP")
     for name in names[:10]:
@@ -135,7 +137,7 @@ def test_requests_of_the_kernel_for_each_file(cluster: Site) -> None:
     mount = Counted(cluster)
     folder = mount.top / "counted"
     fill(folder, 0)
-    handle = os.open(folder, os.O_RDONLY)  # the names of a path may time out
+    handle = os.open(folder, os.O_RDONLY)  # avoids path lookups, whose cached names may time out
     try:
         before = mount.requests()
         for name in map(str, range(files)):
@@ -144,7 +146,7 @@ def test_requests_of_the_kernel_for_each_file(cluster: Site) -> None:
         asked = mount.requests() - before
     finally:
         os.close(handle)
-    # Older kernels ask for the directory's attributes after each change.
+    # GETATTR is allowed twice per file, since older kernels fetch the directory's attributes after each change.
     limits = {"LOOKUP": 1, "CREATE": 1, "FLUSH": 1, "RELEASE": 1, "UNLINK": 1, "GETATTR": 2}
     assert all(count <= files * (limits.get(request, 0) + 0.25) for request, count in asked.items()), asked
 

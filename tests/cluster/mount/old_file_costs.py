@@ -1,4 +1,5 @@
-"""What files cost that another mount has made, and what a mount keeps when another makes a small change."""
+"""Counts a mount's requests for files that another mount has created, and checks that its caches survive another
+mount's small changes."""
 
 import contextlib
 import os
@@ -36,7 +37,8 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Distant]:
 
 @contextlib.contextmanager
 def requests(site: Site, mount: Counted) -> Iterator[Counter[str]]:
-    """Those to the metaserver, and as "waits" those that the mount has not answered by itself."""
+    """Counts the requests to the metaserver in the `with` block, by method. The key "waits" counts those that were not
+    asynchronous, so that a program had to wait for them."""
 
     def so_far() -> Counter[str]:
         found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\d+)', site.metrics("metaserver"), re.M)
@@ -70,7 +72,8 @@ ACTS: dict[str, Callable[[pathlib.Path], object]] = {
 }
 
 
-# Several pages of a listing are joined alike at any distance.
+# Pairs of round-trip time and number of files. Joining the pages of a long listing does not depend on the delay, so the
+# large directory is tested only once.
 SIZES = [(0, 4500), *((round_trip, 1100) for round_trip in ROUND_TRIPS)]
 
 
@@ -101,7 +104,7 @@ def test_reading(cluster: Distant) -> None:
             assert (folder / str(number)).read_bytes() == content(4096, number)
         times = [(folder / str(number)).stat().st_atime_ns for number in range(1000)]
         mount.early_calls = lambda: 0  # type: ignore[method-assign]
-        cluster.run("umount", mount.top)  # which sends the access times
+        cluster.run("umount", mount.top)  # unmounting sends the new access times to the metaserver
     assert made["waits"] <= 300
     other = cluster.new_mount() / "read"
     assert times == [(other / str(number)).stat().st_atime_ns for number in range(1000)]
@@ -150,7 +153,7 @@ def test_fdatasync_after_a_clone_into_the_file(first: str) -> None:
         mount = Counted(site)
         folder = mount.top
         (folder / "unsynced").write_bytes(content(2 * MIB))
-        site.run(*first.split())  # from now on, copies share chunks
+        site.run(*first.split())  # after the first clone or snapshot, copy_file_range shares chunks
         with open(folder / "unsynced", "rb") as source, open(folder / "copy", "wb", 0) as copy, open(folder / "0") as other:
             os.fsync(copy)
             with requests(site, mount) as made:
@@ -197,14 +200,15 @@ def spares(mount: Counted) -> int:
 
 
 def test_rsync_and_sqlite_wait_for_no_grant() -> None:
-    with Distant(0.01) as site:  # longer than these programs take for a file on a busy machine
+    with Distant(0.01) as site:  # a round trip longer than these programs need per file, even on a busy machine
         mount, folder = old_folder(site, "programs", 0)
         (site.top / "tree").mkdir()
         for number in range(200):
             (site.top / "tree" / str(number)).write_bytes(content(4096, number))
         with requests(site, mount) as made:
             subprocess.run(["rsync", "-a", site.top / "tree", folder], check=True)
-        # One round trip is the chain's. Opens and commits are sent in the background.
+        # For most files, rsync may wait only for the write to the replicas, since opens and commits are sent in the
+        # background. So count the files that got no chunk reserved in advance (a spare), and the lookups.
         assert 200 - spares(mount) + made["LOOKUP"] + made["GET_ATTR"] <= 0.3 * 200
         subprocess.run(["diff", "-r", site.top / "tree", site.new_mount() / "programs/tree"], check=True)
 
@@ -213,7 +217,7 @@ def test_rsync_and_sqlite_wait_for_no_grant() -> None:
             had, early = spares(mount), mount.early_calls()
             with requests(site, mount) as made:
                 database.executescript(100 * "INSERT INTO t VALUES(1);")
-        # Three round trips are the chains', and the fourth is FSYNC.
+        # An insert may wait for four round trips: three writes to the replicas, and one FSYNC at the metaserver.
         changes = made["CREATE"] + made["SET_ATTR"] + made["UNLINK"] - (mount.early_calls() - early)
         assert spares(mount) - had >= 90 and changes <= 20 and made["FSYNC"] <= 120 and made["SET_LOCK"] <= 10
 

@@ -1,5 +1,5 @@
-// The kernel's overlay with a mount below or above, as container engines use it; and names in use while another mount
-// changes others beside them.
+// Tests overlayfs with a Shoal mount as its lower or upper layer, as container engines use it. Also tests that paths in
+// use stay valid while another mount changes other names in their directories.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/mount.h>

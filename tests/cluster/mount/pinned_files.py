@@ -1,4 +1,4 @@
-"""A file that only a container's bind mount or an O_PATH descriptor holds is kept for as long as they last."""
+"""A removed file must stay readable for as long as a bind mount or an O_PATH descriptor refers to it ("pins" it)."""
 
 import pathlib
 import unittest
@@ -12,7 +12,8 @@ from support.wait import await_that
 
 PIN = "pin = os.open('file', os.O_PATH)"
 READ = "value = pathlib.Path(f'/proc/self/fd/{pin}').read_text().strip()"
-# In a mount namespace of its own. It mounts as Ann, since the key squashes root.
+# A script that bind-mounts `file` in a new mount namespace, as a container would. It mounts with the file system uid
+# `user`, because the Shoal mount's key squashes root.
 CONTAIN = """
 import ctypes
 libc, NEWNS, BIND, PRIVATE, REC = ctypes.CDLL(None), 0x20000, 0x1000, 0x40000, 0x4000
@@ -62,7 +63,9 @@ class PinnedFiles(unittest.TestCase):
         self.site.kill("metaserver")
         await_that("the mount gives its leases up", lambda: looker.blocks("os.stat('other')"))
         stored = self.site.files_on_disks()
-        self.assertTrue(remover.blocks("os.unlink('file'); os.unlink('other')"))  # so it can overtake the open
+        # Queue the removal while the metaserver is down, so that it can arrive before the first mount opens the pinned
+        # file.
+        self.assertTrue(remover.blocks("os.unlink('file'); os.unlink('other')"))
         self.site.start("metaserver")
         self.assertEqual(remover.answer(), "ok")
         self.assertTrue(self.site.deletes_until(lambda: self.site.files_on_disks() < stored), "the other file stays")
@@ -70,9 +73,11 @@ class PinnedFiles(unittest.TestCase):
 
     def test_a_file_without_a_lease_is_pinned_by_its_cached_name(self) -> None:
         holder = self.site.program(self.a)
-        holder.do("import pathlib, time; os.stat('file'); time.sleep(0.2); os.stat('file')")  # cached for longer now
+        # The second stat, after the name's first timeout, makes the kernel cache the name for longer.
+        holder.do("import pathlib, time; os.stat('file'); time.sleep(0.2); os.stat('file')")
         self.site.do(ANN, f"echo new >> {self.b}/file")
-        holder.do(f"time.sleep(0.2); {PIN}")  # after the search that follows the recall
+        # Pin the file only after the mount has searched /proc for pins, which it does when its lease is recalled.
+        holder.do(f"time.sleep(0.2); {PIN}")
         self.site.do(ANN, f"rm {self.b}/file")
         self.assertEqual(holder.run(f"{READ}.split()"), "['old', 'new']")
 
@@ -98,10 +103,11 @@ class PinnedFiles(unittest.TestCase):
 
     def test_first_pins_are_kept_while_complete_searches_are_rationed(self) -> None:
         remover, old, crowd = map(self.site.program, (self.a, self.a, self.site.top))
-        crowd.do("for _ in range(4000): os.dup(0)")  # complete searches soon spend their share
+        # With so many descriptors, full searches of /proc soon use up the mount's processor budget for them.
+        crowd.do("for _ in range(4000): os.dup(0)")
         for number in range(12):
             remover.do(f"open('file', 'w').write('{number}')")
-            if number == 8:  # it is not new, but has used the mount
+            if number == 8:  # an old process must be searched too, if it has recently used the mount
                 old.do(f"import pathlib; os.path.exists('missing'); {PIN}")
             holder = old if number == 8 else self.holder(self.a)
             remover.do("os.unlink('file')")

@@ -1,4 +1,5 @@
-"""The overwrite of a mount that is killed counts as a change, whatever else happens to the file or the cluster."""
+"""If a mount overwrites bytes and is killed before it tells the metaserver, other mounts must still see the new bytes
+and a newer mtime. Tests that across a metaserver takeover, and in a file that was erasure-coded."""
 
 import os
 import unittest
@@ -13,7 +14,8 @@ FILE = f"shoal:/{HOMES[ANN]}/file"
 
 class PresumedWrites(unittest.TestCase):
     def check(self, site: UserSite, before: Callable[[], object], after: Callable[[], object]) -> None:
-        """`before` runs when the file is written, and `after` when the mount that has overwritten it is dead."""
+        """Runs the scenario. Calls `before` once the file is first written, and `after` once the writer's mount is
+        dead."""
         reader, writer = site.new_mount(), site.new_mount()
         program = site.program(home(writer))
         program.do("fd = opened('file'); os.write(fd, b'first' * 500_000); os.fsync(fd); os.close(fd)")

@@ -1,4 +1,4 @@
-"""Root mounts a private home with a key that squashes root, as an automounter does."""
+"""Tests a private home directory that root mounts, as an automounter does, with a key that squashes root."""
 
 import statistics
 import time

@@ -1,4 +1,5 @@
-"""Changes that a mount answers by itself just as its link is cut, while another mount goes on working there."""
+"""Tests asynchronous changes that a mount has acknowledged just as its link to the metaserver is cut. If another mount
+makes a conflicting change meanwhile, the first change is lost, and that must be reported."""
 
 import errno
 import os
@@ -16,7 +17,7 @@ Work = Callable[[pathlib.Path], object]
 
 
 def sync_directory(path: pathlib.Path) -> int:
-    """The errno, or 0."""
+    """Calls fsync on the directory, and returns the errno, or 0 on success."""
     fd = os.open(path, os.O_RDONLY)
     try:
         os.fsync(fd)
@@ -35,8 +36,9 @@ class RefusedChanges(unittest.TestCase):
         self.b = self.site.new_mount("-o", "nosharecache")
 
     def race(self, early: Work, other: Work) -> str:
-        """Both work in a new directory with the file `job`: `a` first, but unheard. Gives the directory's name."""
-        for name in map(str, range(5)):  # a mount that was kept from running asks the metaserver after all
+        """Runs `early` on mount `a` while its link is cut, then `other` on mount `b`, and restores the link. Both work
+        in a new directory that contains the file "job". Returns the directory's name."""
+        for name in map(str, range(5)):  # retry: a mount that was delayed waits for the metaserver instead
             (self.a / name).mkdir(0o755)
             (self.a / name / "job").touch()
             self.assertEqual(sync_directory(self.a / name), 0)

@@ -1,4 +1,5 @@
-"""What the kernel has reached by a name still opens when the name has gone, but a mere lookup keeps no file."""
+"""A file that the kernel has reached by a name must still open after that name is removed or replaced. But a mere
+lookup must not keep a removed file's space from being freed."""
 
 import pathlib
 import unittest
@@ -15,7 +16,7 @@ SIZE = 1 << 20
 
 class ReplacedFiles(unittest.TestCase):
     def setUp(self) -> None:
-        # No session ends during a test, so nothing is freed only because a frozen mount was evicted.
+        # Use a long session timeout, so that no space is freed merely because a frozen mount's session has expired.
         self.site = self.enterContext(UserSite(settings={"session-timeout": "5m"}))
         self.mounts = self.site.new_mount(), self.site.new_mount()
         self.a, self.b = map(home, self.mounts)
@@ -73,7 +74,7 @@ class ReplacedFiles(unittest.TestCase):
 
     def test_a_file_that_a_frozen_mount_has_only_looked_up_is_freed(self) -> None:
         self.look_up_everywhere()
-        # This takes the leases from the other mount, whose kernel keeps the inode.
+        # These changes recall the other mount's leases, while its kernel keeps the inode cached.
         self.site.do(ANN, f"cd {self.a}; touch 1 2 3; echo >> file; sync file")
         with self.site.frozen(self.mounts[1].name):
             self.check_removal_frees()

@@ -1,4 +1,4 @@
-"""A program that runs on one mount can't be overwritten through another."""
+"""While a program runs on one mount, writing to its file through another mount must fail with ETXTBSY."""
 
 import shutil
 import signal
@@ -28,7 +28,7 @@ class RunningPrograms(unittest.TestCase):
 
     def test_writers_are_refused_for_just_as_long_as_it_runs(self) -> None:
         for _ in range(10):
-            self.start().communicate()  # so the next one starts under a lease, without a request
+            self.start().communicate()  # caches the file, so that the next run starts without asking the metaserver
             job = self.start()
             self.assert_busy()
             job.communicate()

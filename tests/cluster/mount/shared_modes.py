@@ -1,4 +1,4 @@
-"""A call that begins after another mount has changed a file's mode is judged by the new mode."""
+"""A call that begins after another mount has changed a file's mode must be checked against the new mode."""
 
 import os
 import unittest
@@ -12,10 +12,13 @@ from support.users import ANN, BOB, acting_as
 class SharedModes(unittest.TestCase):
     def test_the_mode_of_a_log_that_is_followed(self) -> None:
         site = self.enterContext(UserSite())
-        # With this delay, the mount's own question about the size is always under way together with Bob's.
+        # Delay the second mount's link, so that its own background request for the file's size overlaps Bob's access
+        # check.
         a, b = site.new_mount() / PUBLIC, site.new_mount("--meta", site.relay(delay=0.002).address) / PUBLIC
         with acting_as(ANN):
-            (b / "log").touch()  # so its kernel keeps the name: a lookup would bring the mode a second time
+            # Create the file through this mount, so that its kernel caches the name. A lookup would fetch the mode
+            # again, and hide a stale one.
+            (b / "log").touch()
             writer = self.enterContext(open(a / "log", "ab", buffering=0))
             follower = self.enterContext(open(b / "log", "rb", buffering=0))
         wrong = []
@@ -30,7 +33,8 @@ class SharedModes(unittest.TestCase):
         self.assertEqual(wrong, [], "after these changes, Bob has met the old mode")
 
     def check_beside(self, *loops: str) -> None:
-        """Bob's mount is busy with the log: each of `loops` runs there all the time, with `fd` open if it names that."""
+        """Checks that Bob's access() calls see each new mode while programs on Bob's mount keep using the log. Each of
+        `loops` is a line that one program repeats. If the line mentions `fd`, that is the open log."""
         site = self.enterContext(UserSite())
         a, b = site.new_mount() / PUBLIC, site.new_mount() / PUBLIC
         with acting_as(ANN):

@@ -1,4 +1,4 @@
-// Several mounts of one machine that one process serves.
+// Tests several mounts of one cluster on one machine, which share a single mount process.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -26,7 +26,7 @@ class SharedMounts : public testing::Test {
   void TearDown() override {
     for (const std::string& place : places_) Shell("umount -l " + place + " 2>&1");
   }
-  // A new directory to mount at.
+  // Creates a directory to use as a mount point, and returns its path.
   std::string Place() {
     places_.push_back(dir_.path() + "/m" + std::to_string(places_.size()));
     EXPECT_EQ(mkdir(places_.back().c_str(), 0755), 0);
@@ -76,7 +76,7 @@ TEST_F(SharedMounts, EachHasADirectoryASourceAndFlagsOfItsOwn) {
   const std::string first = Mount();
   ASSERT_EQ(Shell("mkdir -p " + first + "/x/y " + first + "/z").exit, 0);
   ASSERT_EQ(cluster_->Shoal({"umount", first}).exit, 0);
-  // Whatever the first one is a mount of.
+  // Mounts must share a process even if the first one is read-only and mounts only a subdirectory.
   const std::string x = Mount(":/x", "ro"), all = Mount(), y = Mount(":/x/y", "noexec,noatime,nosymfollow"),
                     z = Mount(":/z");
   for (const std::string& place : {all, y, z}) EXPECT_EQ(ProcessOf(place), ProcessOf(x));
@@ -90,7 +90,7 @@ TEST_F(SharedMounts, EachHasADirectoryASourceAndFlagsOfItsOwn) {
   for (const char* flag : {"nosuid", "nodev", "noexec", "noatime", "nosymfollow"})
     EXPECT_NE(table.find(flag), std::string::npos) << table;
 
-  // A remount changes that one.
+  // A remount changes the flags of that mount point only.
   ASSERT_EQ(cluster_->Shoal({"mount", "-o", "remount,rw", x}).exit, 0);
   ASSERT_EQ(cluster_->Shoal({"mount", "-o", "remount,ro", z}).exit, 0);
   EXPECT_TRUE((std::ofstream(x + "/g") << "writable now").good());
@@ -103,7 +103,8 @@ TEST_F(SharedMounts, EachHasADirectoryASourceAndFlagsOfItsOwn) {
   EXPECT_NE(absent.err.find("there is no 'absent'"), std::string::npos) << absent.Text();
 }
 
-// `mount -a` runs it again for a directory that is mounted.
+// `mount -a` runs the mount helper again for a directory that is already mounted. That must succeed without mounting it
+// twice.
 TEST_F(SharedMounts, FromFstab) {
   const std::string all = Mount(), place = Place() + " ";
   ASSERT_EQ(mkdir((all + "/part").c_str(), 0755), 0);
@@ -149,7 +150,7 @@ TEST_F(SharedMounts, TheProcessGoesOnUntilTheLastIsGone) {
   EXPECT_EQ(busy.exit, 0) << busy.Text();
   EXPECT_FALSE(IsMounted(a));
   EXPECT_EQ(ReadFile(b + "/f"), "kept");
-  // What is left has given the process its name.
+  // After the first mount is gone, the client's name at the metaserver must change to the remaining mount point.
   std::string name;
   EXPECT_TRUE(Eventually([&] {
     const nlohmann::json holders = cluster_->Json({"leases"})["holders"];
@@ -159,7 +160,7 @@ TEST_F(SharedMounts, TheProcessGoesOnUntilTheLastIsGone) {
   close(open_file);
   EXPECT_EQ(Shell("umount " + b).exit, 0);
   EXPECT_TRUE(Eventually([&] { return !Lives(pid); }));
-  // And another begins where it ended.
+  // A new mount starts a new process, and finds the data.
   EXPECT_EQ(ReadFile(Mount() + "/f"), "kept");
 }
 
@@ -181,7 +182,7 @@ TEST_F(SharedMounts, AfterItsKeeperWasKilledAnotherIsStarted) {
   const pid_t killed = ProcessOf(a);
   const pid_t keeper = std::stoi(Shell("ps -o ppid= " + std::to_string(killed)).out);
   ASSERT_EQ(kill(keeper, SIGKILL), 0);
-  ASSERT_TRUE(Eventually([&] { return !Lives(keeper); }));  // until then its worker serves the mounts
+  ASSERT_TRUE(Eventually([&] { return !Lives(keeper); }));  // the worker serves the mounts until its keeper is gone
   for (const std::string& place : {b, a}) {
     Outcome mounted = RunProgram(MountCommand("", place));
     EXPECT_EQ(mounted.exit, 0) << mounted.Text();

@@ -1,4 +1,5 @@
-"""A call that begins after another mount has changed a file sees the new size and bytes, whatever else goes on."""
+"""A call that begins after another mount has changed a file must see the new size and bytes, even while other programs
+use that file."""
 
 import contextlib
 import fcntl
@@ -61,7 +62,7 @@ def following(fd: int) -> Step:
 
 @contextlib.contextmanager
 def meanwhile(path: pathlib.Path, work: Callable[[int], Step]) -> Iterator[None]:
-    """Another process repeats a step on the file."""
+    """During the `with` block, another process opens `path`, and keeps calling the step that `work` returns for it."""
     began, over = FORK.Event(), FORK.RawValue("b", 0)
 
     def run() -> None:
@@ -146,7 +147,7 @@ class SharedSizes(unittest.TestCase):
         with meanwhile(self.path(1), syncing_stores):
             for at in range(1, 400):
                 os.pwrite(a, b"x", at)
-                time.sleep(0.002)  # the pace at which each write is a hand-over
+                time.sleep(0.002)  # pause, so that the lease changes mounts for each write
         self.assertEqual(os.pread(a, 400, 1), b"x" * 399)
 
     def test_a_mapping_that_is_synced_leaves_direct_writes_of_its_own_mount(self) -> None:
@@ -187,12 +188,13 @@ class SharedSizes(unittest.TestCase):
                 followers.enter_context(meanwhile(self.path(1), following))
             for at in range(0, 40_000, 100):
                 os.pwrite(a, record(at, 100), at)
-                time.sleep(0.002)  # the pace of a log, at which each append is a hand-over
+                time.sleep(0.002)  # pause as a logger would, so that the lease changes mounts for each append
         self.assertNotIn(0, self.path(1).read_bytes())
 
     def test_followers_read_no_zeros_while_their_own_mount_appends_through_to_the_servers(self) -> None:
         self.open(0)
-        self.site.run("snapshot", "create", "shoal:/", "shares-chunks")  # a write without a grant then waits
+        # Once the cluster has a snapshot, a write for which the mount has no write grant waits until it is stored.
+        self.site.run("snapshot", "create", "shoal:/", "shares-chunks")
         writers = [self.enterContext(open(self.path(mount), "ab", buffering=0)) for mount in (0, 1)]
         with meanwhile(self.path(0), following), meanwhile(self.path(1), following):
             for i in range(300):

@@ -1,4 +1,4 @@
-// Snapshots, quotas, clones and the trash as programs see them in mounts.
+// Tests snapshots, quotas, clones and the trash through mounts, with ordinary programs.
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -7,7 +7,8 @@
 namespace shoal::test {
 namespace {
 
-// For each script.
+// Shell functions that precede each test's script. `fails TEXT CMD` expects CMD to fail with a message that contains
+// TEXT, `says TEXT CMD` expects it to print exactly TEXT, and `soon CMD` retries it for up to a minute.
 constexpr const char* kShellHelpers = R"sh(
   set -euxo pipefail
   export LC_ALL=C
@@ -20,7 +21,7 @@ constexpr const char* kShellHelpers = R"sh(
   mount_as() { mkdir "$TMP/m"; shoal mount "$@"; trap 'cd /; shoal umount "$TMP/m"' EXIT; }
 )sh";
 
-// One cluster with four mounts, and a directory for each test.
+// All tests share one cluster with four mounts, and each test has its own directory in it.
 class AreasInMounts : public testing::Test {
  protected:
   static void SetUpTestSuite() {
@@ -40,7 +41,8 @@ class AreasInMounts : public testing::Test {
   }
   void SetUp() override { ASSERT_NE(cluster_, nullptr); }
 
-  // The test's directory is $DIR in the cluster, and $A to $D in the mounts. The script starts in $A. $TMP is local.
+  // Starts a bash script in $A. $A to $D are the test's directory as seen through each of the four mounts, and $DIR is
+  // its path in the cluster. $TMP is a local directory.
   std::unique_ptr<Process> Begin(const std::string& script) {
     std::vector<std::string> command = {"env",
                                         "SHOAL_CONFIG=" + cluster_->config(),
@@ -77,7 +79,8 @@ TEST_F(AreasInMounts, CpSharesChunksAfterAFirstClone) {
     head -c 3000000 /dev/urandom > $TMP/f; cp $TMP/f f
     shoal clone f first
   )sh");
-  EXPECT_TRUE(Eventually([this] {  // mounts hear of the first clone in the background
+  // A mount's copies share chunks only once it has learned of the cluster's first clone, so retry until then.
+  EXPECT_TRUE(Eventually([this] {
     Script("rm -f copy; chmod 444 f; cp f copy; chmod 644 f copy");
     return FirstChunk("copy") == FirstChunk("f");
   }));

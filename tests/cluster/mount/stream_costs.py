@@ -1,4 +1,4 @@
-"""How often the chunkservers send for each MiB of a large file, over encrypted connections. strace counts the calls."""
+"""Counts with strace how many sends the chunkservers make for each MiB of a large file, over encrypted connections."""
 
 import re
 import signal
@@ -11,7 +11,8 @@ SIZE = 32  # MiB
 
 
 def sends_per_mib(site: Site, work: Callable[[], object]) -> float:
-    """Only sends of at least a full record count, so heartbeats and acknowledgements don't."""
+    """Runs `work`, and returns the chunkservers' sends per MiB of the file. Only sends of a full TLS record (16 KiB) or
+    more count, which excludes heartbeats and acknowledgements."""
     trace, pids = site.top / "trace", [site.pid(server) for server in site.chunkservers]
     command = ["strace", "-f", "-s0", "-o", str(trace), "-e", "trace=sendto", *(f"-p{pid}" for pid in pids)]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as tracer:

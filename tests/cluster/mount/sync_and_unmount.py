@@ -1,4 +1,4 @@
-"""What sync(2) and umount(8) wait for, and what they tell."""
+"""Tests what sync(2) and umount(8) wait for on a mount, and which errors they report."""
 
 import contextlib
 import os
@@ -22,7 +22,8 @@ HOME = f"shoal:/{HOMES[ANN]}"
 
 @unittest.skipUnless(os.geteuid() == 0 and os.path.exists("/dev/loop-control"), "needs root, and loop devices")
 class Mounted(unittest.TestCase):
-    """Ann works in her home, through a key that squashes root. Mounts that share a process need the cluster key."""
+    """The test user Ann writes in a private home, through a mount whose key squashes root. Tests of mounts that share a
+    process use the cluster key instead, because a client key prevents sharing."""
 
     def setUp(self) -> None:
         self.cluster = self.enterContext(UserSite())
@@ -41,7 +42,7 @@ class Mounted(unittest.TestCase):
         return list(self.cluster.sync_devices("mount"))
 
     def save(self, name: object, data: bytes = DATA) -> None:
-        """In Ann's home, without a sync."""
+        """Writes a file in Ann's home directory, without a sync."""
         with acting_as(ANN):
             (home(self.at) / str(name)).write_bytes(data)
 
@@ -62,7 +63,7 @@ class Mounted(unittest.TestCase):
     def test_sync_waits_until_the_changes_are_durable(self) -> None:
         self.mount()
         self.assertEqual(self.loop_devices(), [])
-        for files in (1, 300):  # one by one, and all at once
+        for files in (1, 300):  # up to 256 files are synced one by one; more need a sync of the whole cluster
             for number in range(files):
                 self.save(number, DATA[: len(DATA) // files])
             with self.cluster.frozen("chunkserver-1"):
@@ -71,11 +72,12 @@ class Mounted(unittest.TestCase):
             self.cluster.assert_all_synced()
 
     def write_five_chunks(self) -> None:
-        """The client syncs up to four chunks of a file itself, and asks the metaserver to sync more."""
+        """Writes to five chunks of a file, and closes it without a sync. A mount keeps the locations of at most four
+        chunks of a closed file, so syncing this one needs the metaserver too."""
         with self.open("file", "wb") as file:
             for chunk in range(5):
                 os.pwrite(file.fileno(), DATA, chunk * CHUNK)
-        # The kernel's writeback, or anybody's sync, may come first.
+        # Wait until the chunkservers report the unsynced bytes. They may never, if writeback or a sync comes first.
         holds_within(5, lambda: self.cluster.unsynced_bytes() >= 5 * len(DATA))
 
     def test_sync_covers_five_chunks_and_gives_root_nothing(self) -> None:
@@ -159,7 +161,7 @@ class Mounted(unittest.TestCase):
         with contextlib.ExitStack() as second:
             with self.cluster.frozen("chunkserver-1"):
                 upgrade = self.expect_waiting(PROGRAMS / "shoal", "mount", "--upgrade", self.at, seconds=0.5)
-                overwrite("chunkserver-2")  # too late for the upgrade's own sync
+                overwrite("chunkserver-2")  # written after the upgrade's own sync has begun
                 second.enter_context(self.cluster.frozen("chunkserver-2"))
                 sync = self.expect_waiting("sync", seconds=0.5)
             self.assertFalse(holds_within(1.5, lambda: sync.poll() is not None), "it has not waited")
@@ -247,7 +249,8 @@ class Mounted(unittest.TestCase):
         subprocess.run(["mount", "-t", "tmpfs", "inner", inner], check=True)
         self.assertIn(f"in use by the mount at {inner}", self.cluster.shoal("umount", str(self.at)).stdout)
         subprocess.run(["umount", inner], check=True)
-        with open(PROGRAMS / "shoal", "rb") as program:  # nobody may be unable to reach it
+        # Run it by descriptor: the user "nobody" may have no access to its path.
+        with open(PROGRAMS / "shoal", "rb") as program:
             command = [f"/proc/self/fd/{program.fileno()}", "umount", str(self.at)]
             said = subprocess.run(command, user=65534, pass_fds=[program.fileno()], capture_output=True, text=True)
         self.assertIn("mounted by another user", said.stderr)
@@ -255,8 +258,9 @@ class Mounted(unittest.TestCase):
     def test_umount_waits_for_changes_that_were_answered_early(self) -> None:
         self.mount()
         program = self.cluster.program(home(self.at))
-        program.do(f"os.chdir('/'); own = '{home(self.at)}/own'; os.mkdir(own)")  # so the mount is not busy
-        # A mount answers early only with reserved inode numbers, and within half a second of the last answer.
+        program.do(f"os.chdir('/'); own = '{home(self.at)}/own'; os.mkdir(own)")  # leave the mount, or it would be busy
+        # A mount creates a file without waiting for the metaserver only if it has reserved inode numbers, and has heard
+        # from the metaserver within half a second. So create some files first, and retry.
         for attempt in range(10):
             program.do(f"for number in range(30): os.close(opened(f'{{own}}/{attempt}.{{number}}'))")
             with self.cluster.frozen("metaserver"):
@@ -319,7 +323,8 @@ class Mounted(unittest.TestCase):
         self.assertIn("was killed while it stored", said)
 
     def kill_under_umount(self) -> None:
-        """The worker is stopped, so it neither flushes nor leaves a note."""
+        """Kills the mount while umount waits, and checks that umount reports it. The worker process is stopped first,
+        so that it can neither flush nor record the loss."""
         self.save("file")
         worker = self.cluster.ask("version", self.at)["mount_pid"]
         keeper = int(re.findall(r"\nPPid:\t(\d+)", pathlib.Path(f"/proc/{worker}/status").read_text())[0])

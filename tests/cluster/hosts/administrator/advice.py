@@ -1,7 +1,8 @@
-"""How the administrator reads a message: which of its commands he types, and what he does where it has only words.
+"""Turns Shoal's advice into the simulated administrator's actions: the commands in a message, and the steps that it
+describes only in words.
 
-He types every command, unless it stands under a condition that he knows to be false. So a new message with a harmful
-command is obeyed.
+The administrator runs every command, unless the message puts it under a condition that is known to be false. So if a
+new message suggests a harmful command, the test runs it.
 """
 
 import re
@@ -22,13 +23,13 @@ OPENS_CONDITION = re.compile(r"(?:or,? |and )?(?:only )?(?:if|to|for|when|otherw
 class Message(NamedTuple):
     """One piece of advice, with the findings that it refers to."""
 
-    machine: Machine  # on which he has read it
+    machine: Machine  # the machine that showed the message
     about: str
     advice: str
 
 
 class Deed(NamedTuple):
-    """Something that a message asks for. Without `act`, `what` is a command to type."""
+    """An action that a message asks for: the function `act`, described by `what`, or else the shell command `what`."""
 
     machine: Machine
     what: str
@@ -36,7 +37,7 @@ class Deed(NamedTuple):
 
 
 class Reading:
-    """One message, as somebody understands it who knows what has happened to the machines."""
+    """Interprets one message, using what the test knows has happened to the machines."""
 
     def __init__(self, room: Room, message: Message) -> None:
         self.room, self.here, self.about, self.advice = room, message.machine, message.about, message.advice
@@ -75,7 +76,8 @@ class Reading:
         return self.here
 
     def _typing(self, where: Machine, command: str) -> list[Deed]:
-        """Nothing if he has no value for one of its placeholders."""
+        """Returns the action of running `command` with its placeholders filled in. Returns no action if a placeholder
+        has no value, or for --watch and --help."""
         room = self.room
         moved = [one for one in room.metaservers if one.address != one.first_address]
         values = {
@@ -90,7 +92,7 @@ class Reading:
         is_open = re.search(r"\b[A-Z]{3,}\b", re.sub(r"^shoal health \w+", "", command))
         return [] if is_open or re.search("--watch|--help", command) else [Deed(where, command)]
 
-    # ---- what he knows ----
+    # ---- what the administrator knows ----
 
     def _named_in(self, text: str) -> list[Machine]:
         words = set(re.findall(r"\w+::\w+|\d+(?:\.\d+){3}|\w+", text))
@@ -107,7 +109,8 @@ class Reading:
         if "standby force" in self.clause:
             return len(self.room.metaservers) == 1
         subjects = self.subjects()
-        has_number = re.search(r"shoal remove \d", self.clause)  # of an earlier server with the same name
+        # A server is removed by number when a newer one has its name.
+        has_number = re.search(r"shoal remove \d", self.clause)
         lives = any(not one.is_gone and not one.is_stray for one in subjects)
         return any(one.is_gone for one in subjects) and bool(has_number or not lives)
 
@@ -117,7 +120,7 @@ class Reading:
     def has_wrong_disks(self) -> bool:
         return any(one.disks != one.own_disks for one in self.room.servers)
 
-    # ---- what he does ----
+    # ---- actions that messages describe in words ----
 
     def start(self, where: Machine) -> Iterator[Deed]:
         unit = "shoal-metaserver" if re.search("standby|metaserver", self.about + self.clause) else "shoal-chunkserver"
@@ -182,11 +185,11 @@ CONDITIONS: list[tuple[str, Callable[[Reading], bool]]] = [
     (r"if a clone", lambda reading: reading.clone() is not None),
     (r"if .* no drill", lambda reading: reading.here.is_outdated),
     (r"if .* not mounted", Reading.has_wrong_disks),
-    (r"if .*(metadata is lost|have lost their metadata)", never),  # he has restored it before he looks
+    (r"if .*(metadata is lost|have lost their metadata)", never),  # the mishap itself restores the metadata
     (r"if .*(was a drill|is to leave|were disabled|data is lost on most|were moved there|no longer needed)", never),
     (r"start anew|first start|of a new cluster|all the same|from now on|to go on without|to get some", never),
     (r"give up the newer|are given up|ask for fewer copies|to store data on|open the port|On each \w+", never),
-    (r"again, in the same way", never),  # he repeats a failed step anyway, with its arguments
+    (r"again, in the same way", never),  # Routine.repeat_steps repeats failed steps anyway
     (r"^or,? (to make it|replace the disk)", never),
 ]
 PHRASES: list[tuple[str, Callable[[Reading, Machine], Iterator[Deed]]]] = [

@@ -1,4 +1,4 @@
-"""A machine with systemd and two disks, which can be copied, rewired and switched off."""
+"""A simulated machine with systemd and two disks. It can be copied, switched off, and given other disks."""
 
 import contextlib
 import os
@@ -18,7 +18,8 @@ MOUNT_POINTS = ("/disk1", "/disk2")
 KEY = "/etc/shoal/cluster.key"
 DROP_INS = "/etc/systemd/system/shoal-.service.d"
 WRONG_CLOCK = f"{DROP_INS}/clock.conf"
-# All machines share the kernel's clock, so a wrong one is preloaded into the servers, and a restart sets it right.
+# A stand-in for timedatectl. All machines share the kernel's clock, so a wrong clock is faked by a library that is
+# preloaded into the servers. This script removes that setting and restarts them.
 TIMEDATECTL = f"""#!/bin/sh
 test -e {WRONG_CLOCK} || exit 0
 rm {WRONG_CLOCK} && systemctl daemon-reload && systemctl --no-block try-restart 'shoal-*'
@@ -33,14 +34,14 @@ class Said(NamedTuple):
 
 
 class Image(NamedTuple):
-    """The files of a machine at one moment."""
+    """A copy of a machine's system files and disks at one moment."""
 
     system: pathlib.Path
     disks: dict[str, pathlib.Path]
 
 
 def new_disk(copy_of: pathlib.Path | None = None) -> pathlib.Path:
-    """A file system of its own. Only machines that boot afterwards can mount it."""
+    """Creates a disk as a new tmpfs, and returns its directory. Only machines that boot afterwards can mount it."""
     DISKS.mkdir(exist_ok=True)
     disk = pathlib.Path(tempfile.mkdtemp(dir=DISKS))
     outside("mount", "-t", "tmpfs", "-o", "size=4G,mode=755", "disk", str(disk))
@@ -50,20 +51,21 @@ def new_disk(copy_of: pathlib.Path | None = None) -> pathlib.Path:
 
 
 class Machine(SystemdHost):
-    """`name` is unique, while a replacement or a clone has the `hostname` of another machine."""
+    """A machine's `name` is unique. Its `hostname` need not be: a replacement or a clone has that of another
+    machine."""
 
     BINDS = (*SystemdHost.BINDS, f"{DISKS}:/media/disks")
 
     def __init__(self, network: Network, name: str, hostname: str, address: str, image: Image | None) -> None:
         self.hostname, self.image = hostname, image
         self.first_address = address
-        self.is_gone = False  # for good, as far as the administrator knows
+        self.is_gone = False  # the administrator believes that it is lost for good
         self.is_clone = False
-        self.is_stray = False  # it was meant to join the cluster, and has not
-        self.is_outdated = False  # its metaserver is from before a restore
+        self.is_stray = False  # it was meant to join the cluster, but has not joined yet
+        self.is_outdated = False  # it has come back after it was given up, so its state is outdated
         self.own_disks = {at: new_disk(image.disks.get(at) if image else None) for at in MOUNT_POINTS}
-        self.disks = dict(self.own_disks)  # those that it mounts at its next boot
-        self.typed: list[str] = []  # steps of the manual
+        self.disks = dict(self.own_disks)  # the disks to mount at the next boot, by mount point
+        self.typed: list[str] = []  # the commands from the manual that were run on it
         if image:
             (SPACE / name).mkdir()
             outside("cp", "-aT", str(image.system), str(SPACE / name / "changes"))
@@ -74,7 +76,7 @@ class Machine(SystemdHost):
 
     @property
     def host(self) -> str:
-        """Its address, as the HOST of HOST[:PORT]."""
+        """Returns the address in the form that HOST[:PORT] needs: an IPv6 address gets brackets."""
         return f"[{self.address}]" if ":" in self.address else self.address
 
     @property
@@ -102,7 +104,7 @@ class Machine(SystemdHost):
         super().boot()
 
     def read(self, path: str) -> str:
-        """Empty if there is no such file."""
+        """Returns the text of the machine's file `path`, or "" if there is no such file."""
         with contextlib.suppress(FileNotFoundError):
             return (self.root / path[1:]).read_text()
         return ""
@@ -111,9 +113,9 @@ class Machine(SystemdHost):
         return os.path.lexists(self.root / f"etc/systemd/system/multi-user.target.wants/{unit}.service")
 
     def attempt(self, command: str, seconds: float = 90) -> Said:
-        """Runs the command, and interrupts it after so long."""
+        """Runs a shell command on the machine, ends it after `seconds`, and returns its success and output."""
         words = self.command("exec timeout -k 2 $0 bash -c \"$1\"") + [str(seconds), command]
-        with tempfile.TemporaryFile("w+", errors="replace") as output:  # a daemon would keep a pipe open
+        with tempfile.TemporaryFile("w+", errors="replace") as output:  # not a pipe, which a daemon would hold open
             status = subprocess.call(words, env=ENVIRONMENT, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
             output.seek(0)
             return Said(status == 0, output.read())
@@ -124,7 +126,8 @@ class Machine(SystemdHost):
             self.run(f"mount --bind /media/disks/{self.disks[at].name} {at}")
 
     def snapshot(self) -> Image:
-        """As a hypervisor takes it, while the machine stands still."""
+        """Returns a copy of the machine's files and disks. Like a hypervisor, it freezes a running machine
+        meanwhile."""
         system = pathlib.Path(tempfile.mkdtemp(dir=SPACE))
         was_on = self.is_on
         if was_on:

@@ -1,4 +1,5 @@
-"""What can befall the room. Each mishap ends where the administrator would begin to read Shoal's advice."""
+"""The mishaps that day.py inflicts on a cluster. Each returns when the administrator would start to read Shoal's
+advice."""
 
 import time
 
@@ -10,7 +11,7 @@ from support.wait import holds_within
 from support.wrong_clock import build_wrong_clock
 
 RESTORE = blocks("admin/backup.md", "the machine that restores")[0].splitlines()
-DELETED_AFTER = 8  # seconds, by when the chunks of a replaced file would be gone if no backup held them
+DELETED_AFTER = 8  # seconds after which a replaced file's chunks would be deleted, if no backup needed them
 
 
 class Mishaps:
@@ -22,7 +23,7 @@ class Mishaps:
         return self.chance.choice(self.room.members)
 
     def _lose_one(self, victim: Machine | None = None) -> Machine:
-        """One that the cluster can do without, so the users must be able to go on."""
+        """Switches off for good a machine that the cluster can do without, and checks that users can still write."""
         room = self.room
         victim = victim or self.chance.choice([one for one in room.members if room.has_standbys or one not in room.metaservers])
         room.switch_off(victim, for_good=True)
@@ -30,7 +31,7 @@ class Mishaps:
         return victim
 
     def _back_up(self) -> None:
-        """Stands for the three minutes after which the cluster would have done so by itself."""
+        """Backs the metadata up to the chunkservers now, instead of waiting three minutes for the automatic backup."""
         self.room.metaservers[0].run("shoal meta backup --to-cluster")
 
     def _restore_on(self, machine: Machine, flags: str = "") -> None:
@@ -45,7 +46,7 @@ class Mishaps:
             room.name_metaservers([*room.servers, room.client], [machine])
             for server in room.servers:
                 room.type(server, "systemctl --no-block restart shoal-chunkserver")
-        room.take_step(machine, room.with_disks(setup), 20)  # it may say that it waits for a lost machine
+        room.take_step(machine, room.with_disks(setup), 20)  # may fail, because it waits for a lost machine
 
     def _wipe_metadata(self) -> None:
         for machine in self.room.metaservers:
@@ -66,7 +67,8 @@ class Mishaps:
         self.room.take_step(new, self.room.line_to_join(new))
 
     def founded_anew(self) -> None:
-        """Somebody replaces the first machine, and repeats its old line."""
+        """A lost machine is replaced, and somebody runs the command that creates a new cluster there instead of
+        joining."""
         room = self.room
         lost = self._lose_one(room.members[0] if room.has_standbys else None)
         new = room.buy(lost.hostname, lost.address)
@@ -100,7 +102,7 @@ class Mishaps:
             room.switch_on(machine)
 
     def back_from_the_dead(self) -> None:
-        """A machine is given up and replaced, and then it is repaired and boots."""
+        """A machine fails, and the administrator follows the advice for a lost one. Then the machine boots again."""
         victim = self._lose_one()
         self.administrator.follow_advice()
         self.promises.expect_writes()
@@ -109,7 +111,8 @@ class Mishaps:
         self.promises.try_write_on(victim)
 
     def back_after_a_restore(self) -> None:
-        """The last metaserver dies, its metadata is restored on another machine, and then it boots again."""
+        """A metaserver's machine dies, and the other metaservers lose their data. The metadata is restored on another
+        machine, and then the dead machine boots again."""
         room = self.room
         self._back_up()
         victim = room.metaservers[0]
@@ -132,7 +135,7 @@ class Mishaps:
     # ---- disks ----
 
     def late_disks(self) -> None:
-        """After a power cut, each server's second disk is mounted late. Nobody should have to act."""
+        """After a power cut, each server's second disk is mounted late. Service must return without any help."""
         room, servers = self.room, self.room.members
         for machine in servers:
             room.switch_off(machine)
@@ -146,7 +149,7 @@ class Mishaps:
             raise Finding("service does not return after a power cut\n" + servers[0].attempt("shoal health").text)
 
     def swapped_disks(self) -> None:
-        """Within a machine, or between two."""
+        """Two disks swap places, within one machine or between two."""
         one, other = self._any_server(), self._any_server()
         machines = list(dict.fromkeys([one, other]))
         for machine in machines:
@@ -188,7 +191,8 @@ class Mishaps:
             self.administrator.obey_output(machine, self.room.type(machine, line))
 
     def interrupted_step(self) -> None:
-        """A new server's setup ends with Ctrl-C or a power cut, and he types it again."""
+        """A new server's `shoal setup` is interrupted by a signal, sometimes followed by a power cut, and is run
+        again."""
         room = self.room
         lost = self._lose_one() if self.chance.random() < 0.6 else None
         new = room.buy(lost.hostname, lost.address) if lost else room.buy()
@@ -200,6 +204,6 @@ class Mishaps:
         room.take_step(new, line)
 
 
-# After these the cluster still has all its machines and disks, so another mishap can follow before he has looked.
+# Mishaps that leave the cluster all its machines and disks, so that another may follow before the administrator reacts.
 MILD = ("cloned", "wrong_clock", "repeated_step")
 NAMES = tuple(name for name in vars(Mishaps) if not name.startswith("_"))

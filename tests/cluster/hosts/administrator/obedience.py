@@ -1,4 +1,5 @@
-"""The administrator's routine: he reads what Shoal says, and does it, until all is well or nothing new is advised."""
+"""The simulated administrator's loop: read Shoal's advice and follow it, until all is well or nothing new is
+advised."""
 
 import collections
 import re
@@ -16,20 +17,21 @@ from cluster import step
 
 UNITS = ("shoal-metaserver", "shoal-chunkserver")
 LOOKS_EVERY = 3  # seconds
-WELL_LOOKS = 3  # in a row, since a machine that has just booted may not have complained yet
-PATIENCE = 60  # seconds for which he waits while nothing new is advised
-REPEATS_AFTER, MOST_REPEATS = 12, 3  # seconds, and times that he does the same thing
+WELL_LOOKS = 3  # consecutive healthy checks needed, since a freshly booted machine may not have complained yet
+PATIENCE = 60  # seconds without new advice after which the administrator gives up
+REPEATS_AFTER, MOST_REPEATS = 12, 3  # an action is repeated no sooner than after 12 s, and done at most 3 times
 
 
 class Sight(NamedTuple):
-    """What one look at a machine has shown."""
+    """The result of checking one machine, or all: whether it is healthy, and the advice that it gave."""
 
     is_well: bool
     messages: list[Message]
 
 
 def messages_in(machine: Machine, text: str) -> Iterator[Message]:
-    """Of a command's output. A line of `next:` refers to the findings above it, or to the error."""
+    """Yields the advice in a command's output, line by line. Each message also carries the findings or the error from
+    its paragraph, to which a `next:` line refers."""
     for paragraph in without_plan(text).split("\n\n"):
         lines = [line.strip() for line in paragraph.splitlines()]
         about = " ".join(line for line in lines if line.startswith(("- ", "shoal ", "Note: ")))
@@ -46,7 +48,8 @@ class Administrator:
         self._logs_read: dict[tuple[Machine, str], str] = {}
 
     def _last_complaint(self, machine: Machine, unit: str) -> str:
-        """The unit's last log line that is no mere information, unless the unit has run quietly since the last look."""
+        """Returns the systemd unit's last logged warning or error. Returns "" if the unit is active and that line is
+        the same as at the previous call."""
         said = machine.attempt(f"journalctl -qb -o cat -n 20 _SYSTEMD_UNIT={unit}.service | grep 'Z [WE] ' | tail -n 1;"
                                f" systemctl is-active --quiet {unit}")
         is_news = self._logs_read.get((machine, unit)) != said.text
@@ -72,7 +75,8 @@ class Administrator:
         Routine(self.room, self.promises).obey_output(machine, said.text)
 
     def follow_advice(self) -> None:
-        """Returns when all is well on every machine, and no advice is left to follow."""
+        """Follows Shoal's advice until all is well on every machine. Raises Finding if the advice runs out before
+        that."""
         step("the administrator looks")
         routine, gives_up = Routine(self.room, self.promises), time.monotonic() + PATIENCE
         well_looks = 0
@@ -90,7 +94,8 @@ class Administrator:
 
 
 class Routine:
-    """What he has done about one trouble. Each method says whether he has done anything."""
+    """Follows advice for one incident, and limits how often each action is repeated. obey() and repeat_steps() return
+    whether they did anything."""
 
     def __init__(self, room: Room, promises: Promises) -> None:
         self.room, self.promises = room, promises
@@ -113,7 +118,8 @@ class Routine:
             if not acted:
                 print(textwrap.indent(f"{message.machine} advises: {message.about}\n{message.advice}".strip(), "   > "))
             acted = True
-            if deed.what not in self._tried:  # it may remove what made a step fail
+            # A new action may fix what made a setup step fail, so give the unfinished steps more attempts.
+            if deed.what not in self._tried:
                 self._tried.add(deed.what)
                 for machine, line in self.room.unfinished:
                     del self._done[machine, line][:-1]

@@ -1,4 +1,5 @@
-"""What the administrator relies on: the users' files, the cluster key, service, and the truth of Shoal's claims."""
+"""Checks the guarantees that an administrator relies on: files and the cluster key are not lost, service returns, and
+what Shoal reports is true."""
 
 import hashlib
 import itertools
@@ -13,21 +14,21 @@ from cluster import step
 HOME = "/mnt/shoal/ann"
 AS_ANN = "setpriv --reuid 1000 --regid 1000 --clear-groups"
 SERVES_WITHIN = 45  # seconds
-QUIET_FOR = 5  # seconds in which no chunkserver may register anew while all is well
+QUIET_FOR = 5  # seconds for which a healthy cluster is watched for chunkservers that keep registering
 
 
 def content(word: str, size: int) -> tuple[str, str]:
-    """A command that prints it, and its SHA-256."""
+    """Returns a shell command that prints `size` bytes of the repeated `word`, and the SHA-256 of that output."""
     line = f"{word}\n".encode()
     return f"yes {word} | head -c {size}", hashlib.sha256((line * (size // len(line) + 1))[:size]).hexdigest()
 
 
 class Promises:
-    """An ordinary user works in a private home, and this class remembers what Shoal has acknowledged."""
+    """Writes files as an ordinary user in a private home directory, and remembers those that Shoal has acknowledged."""
 
     def __init__(self, room: Room) -> None:
         self.room = room
-        self.files: dict[str, set[str]] = {}  # by name: the checksums that it may have
+        self.files: dict[str, set[str]] = {}  # the checksums that each file may have, by name
         self._numbers = itertools.count(1)
         self._keyholders: set[Machine] = set()
 
@@ -51,7 +52,8 @@ class Promises:
         self.files[name] = {checksum}
 
     def try_write_on(self, machine: Machine) -> None:
-        """Through the machine's own settings. It may fail, but what succeeds must last."""
+        """Tries to create a file through a mount on `machine`, which uses that machine's configuration. This may fail,
+        but a file that was synced must survive."""
         name = f"file-{next(self._numbers)}"
         line = f"shoal mount -o timeout=5s /mnt/own && touch /mnt/own/ann/{name} && sync /mnt/own/ann/{name}"
         if self.room.type(machine, f"mkdir -p /mnt/own; {line}", 20).succeeded:
@@ -59,7 +61,7 @@ class Promises:
         machine.attempt("shoal umount --force /mnt/own")
 
     def save_with_sed(self) -> None:
-        """After a restore, either version will do."""
+        """Replaces a file with `sed -i`. Both versions are accepted afterwards, since a restore may undo the change."""
         name = self.room.chance.choice([name for name in self.files if len(self.files[name]) == 1])
         said = self.as_user(f"sed -i s/file/FILE/ {name}; sync {name} .; sha256sum < {name}")
         assert said.succeeded, said.text
@@ -70,7 +72,8 @@ class Promises:
                                         " && shoal umount /mnt/shoal && mount /mnt/shoal", 30)
 
     def expect_files(self) -> None:
-        """Through a new mount."""
+        """Checks through a new mount that all acknowledged files are intact, and that a removed one is still in the
+        trash."""
         if not (mounted := self.remount()).succeeded:
             raise Finding(f"service does not return: the client can't mount\n{mounted.text}")
         said = self.as_user("sha256sum file-*")
@@ -81,14 +84,16 @@ class Promises:
             raise Finding(f"synced data is lost: a file has left the trash early\n{trash}")
 
     def expect_keys(self) -> None:
-        """A machine that has had the cluster key still has it, if only in a spare file."""
+        """Checks that each machine that ever had the cluster key still has it, at least in a spare file in
+        /etc/shoal."""
         self._keyholders |= {one for one in self.room.machines if self.room.key in one.read(KEY)}
         for machine in self._keyholders:
             if not any(self.room.key.encode() in file.read_bytes() for file in machine.root.glob("etc/shoal/*key*")):
                 raise Finding(f"a key is lost: {machine} no longer has the cluster key")
 
     def expect_calm(self) -> None:
-        """All is said to be well, so no chunkserver may keep taking another's place."""
+        """Checks that chunkservers don't keep registering anew in a cluster that reports itself healthy, as a server
+        and its clone would if they kept displacing each other."""
         def registrations() -> set[str]:
             return {line for line in self.room.members[0].run("shoal events").splitlines() if "registered from" in line}
 
@@ -98,14 +103,16 @@ class Promises:
             raise Finding("a promise is untrue: all is said to be well, but:\n" + "\n".join(sorted(new)))
 
     def expect_no_crash(self) -> None:
-        """systemd restarts a server that crashes, so nothing else would show it."""
+        """Searches the servers' journals for crashes. systemd restarts a crashed server, so no other check would
+        notice."""
         for machine in self.room.servers:
             said = machine.attempt("journalctl -qo cat | grep -E -A 30 'Sanitizer|runtime error:|/(ABRT|SEGV|BUS)$'")
             if said.succeeded:
                 raise Finding(f"a program has crashed on {machine}\n{said.text}")
 
     def expect_machine_may_fail(self) -> None:
-        """Switches one off, if Shoal says that it may."""
+        """If Shoal says that a machine may fail, switches one off and checks that files can still be written and
+        read."""
         room = self.room
         victim, witness = room.chance.sample(room.members, 2)
         status = witness.attempt("shoal meta standby status").text

@@ -1,4 +1,4 @@
-"""The machines of one day, and the steps of the manual that set them up."""
+"""The machines of one run of day.py, and the commands from the manual that set them up."""
 
 import itertools
 import pathlib
@@ -13,7 +13,7 @@ from administrator.machine import DROP_INS, KEY, Image, Machine, Said
 from cluster import blocks, packages_of, step
 from hosts import Network
 
-# The last lines of these blocks: the packages are installed already.
+# The setup commands from the manual. Only each block's last line is needed, as the packages are installed already.
 FIRST, FURTHER, CLIENT = (
     blocks("start/install.md", on)[0].splitlines()[-1] for on in ("the first server", "each further server", "each client")
 )
@@ -24,21 +24,22 @@ class Finding(Exception):
 
 
 def without_plan(text: str) -> str:
-    """The commands in the plan of `shoal setup` are no advice."""
+    """Removes the plan that `shoal setup` prints, so that the commands in it are not mistaken for advice."""
     return re.sub(r"The plan:\n(  .*\n)*", "", text)
 
 
 class Room:
-    """Three servers and a client. Their kind of addresses, standbys and client key are drawn."""
+    """Three servers and a client. `chance` decides between IPv4 and IPv6, whether there are standby metaservers,
+    whether metaservers are named by host name, and whether the client's key squashes root."""
 
     def __init__(self, packages: pathlib.Path, chance: random.Random) -> None:
         self.network, self.chance = Network(), chance
         self.prefix = chance.choice(["10.0.0.", "10.0.0.", "fd00::"])
         self.has_standbys = chance.random() < 0.75
-        self.uses_names = chance.random() < 0.4  # for the metaservers
+        self.uses_names = chance.random() < 0.4  # host names instead of addresses for the metaservers
         self.squashes_root = chance.random() < 0.75
         self.machines: list[Machine] = []
-        self.unfinished: dict[tuple[Machine, str], str] = {}  # steps that have failed, with their output
+        self.unfinished: dict[tuple[Machine, str], str] = {}  # output of failed setup steps, by machine and command
         self._numbers = itertools.count(1)
         self._installed = self._install(packages_of(packages))
         for _ in range(3):
@@ -54,7 +55,8 @@ class Room:
         (template.root / DROP_INS[1:]).mkdir()
         for package in packages:
             shutil.copy(package, template.root / "root")
-        # A unit's own /proc would show the real kernel's boot id, by which all servers would seem to share one machine.
+        # A systemd unit that mounts its own /proc would see the real kernel's boot id, and all servers would seem to be
+        # on one machine. So bind each machine's own boot id over it.
         template.write(f"{DROP_INS}/boot-id.conf", "[Service]\nBindReadOnlyPaths=/etc/boot_id:/proc/sys/kernel/random/boot_id\n")
         template.run("dpkg -i shoal-*.deb && rm shoal-*.deb", 120)
         template.cut_power()
@@ -64,7 +66,7 @@ class Room:
 
     @property
     def servers(self) -> list[Machine]:
-        """Those that run, and that the administrator counts as his servers."""
+        """Returns the machines that are switched on, except for clones and the client."""
         return [one for one in self.machines if one.is_on and not one.is_clone and one is not self.client]
 
     @property
@@ -79,7 +81,7 @@ class Room:
         return f"{self.prefix}{next(self._numbers)}"
 
     def buy(self, hostname: str = "", address: str = "", image: Image | None = None, is_clone: bool = False) -> Machine:
-        """A machine with Shoal's packages, or a copy of another."""
+        """Adds and boots a machine: a new one with Shoal's packages installed, or a copy of `image`."""
         address = address or self.new_address()
         hostname = hostname or "m" + address.removeprefix(self.prefix)
         name = hostname + "b" * sum(one.hostname == hostname for one in self.machines)
@@ -102,17 +104,19 @@ class Room:
         self.publish_names()
 
     def publish_names(self) -> None:
-        """Each machine's /etc/hosts has Debian's line for its own name, and stands in for the name service."""
+        """Rewrites each machine's /etc/hosts, which stands in for DNS. As on Debian, a machine's own name is
+        127.0.1.1."""
         named = {one.hostname: one for one in self.machines if not one.is_clone}
         for machine in self.machines:
             lines = [f"{'127.0.1.1' if name == machine.hostname else one.address} {name}" for name, one in named.items()]
             machine.write("/etc/hosts", "\n".join(["127.0.0.1 localhost", *lines, ""]))
             if machine.is_on:
-                machine.run("ip neighbour flush all")  # a real machine announces its address
+                machine.run("ip neighbour flush all")  # stands in for a real machine's gratuitous ARP
         self.network.hosts = {word: one for one in named.values() if one.is_on for word in (one.hostname, one.address)}
 
     def word_for(self, machine: Machine) -> str:
-        """How the administrator names a metaserver to Shoal."""
+        """Returns the host name or the address of a metaserver's machine, whichever this run uses in Shoal's
+        settings."""
         return machine.hostname if self.uses_names else machine.host
 
     # ---- typing ----
@@ -126,7 +130,7 @@ class Room:
         return said
 
     def take_step(self, machine: Machine, line: str, seconds: float = 90) -> None:
-        """Types a step of the manual. If it fails, the administrator repeats it after following its advice."""
+        """Runs a setup command from the manual. If it fails, it goes into `unfinished`, to be repeated later."""
         machine.typed.append(line)
         if (said := self.type(machine, line, seconds)).succeeded:
             machine.is_stray = False
@@ -135,7 +139,8 @@ class Room:
             self.unfinished[machine, line] = said.text
 
     def with_disks(self, line: str) -> str:
-        """A line of the manual's `shoal setup`, for the machines of this room."""
+        """Adapts a `shoal setup` line from the manual: adds the second disk, and --no-standby if there are no
+        standbys."""
         return line.replace("/disk1/shoal", "/disk1/shoal /disk2/shoal" + " --no-standby" * (not self.has_standbys))
 
     def line_to_found(self, machine: Machine) -> str:
@@ -146,7 +151,7 @@ class Room:
         return self.with_disks(FURTHER.replace("m1", survivor.hostname))
 
     def name_metaservers(self, machines: Iterable[Machine], metaservers: list[Machine]) -> None:
-        """The step of "Change addresses" that rewrites the key files."""
+        """Writes the addresses of `metaservers` into the key files of `machines`, as docs/admin/site.md describes."""
         line = blocks("admin/site.md", "every machine")[0]
         words = ", ".join(map(self.word_for, metaservers))
         for machine in machines:
