@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The parts of the random run that decide what is right: they must neither accuse nor excuse wrongly."""
+"""Tests the checks and plans of the simulator's random run: they must neither report false bugs nor miss real ones."""
 
 import contextlib
 import itertools

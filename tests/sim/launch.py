@@ -20,34 +20,34 @@ NAMESPACES = ("unshare", "--map-root-user", "--mount", "--pid", "--net", "--fork
 
 @dataclasses.dataclass(frozen=True)
 class Scenario:
-    """Everything that decides a history."""
+    """Everything that determines a simulated run. The same Scenario gives exactly the same run."""
 
-    script: pathlib.Path  # a program; or a .py file, which can import from MODULES and the standard library
+    script: pathlib.Path  # a program, or a .py file that imports only MODULES and the standard library
     arguments: Sequence[str]
     seed: int
     library: pathlib.Path  # libshoal-sim.so
-    environment: Mapping[str, str] = dataclasses.field(default_factory=dict)  # nothing else is inherited
+    environment: Mapping[str, str] = dataclasses.field(default_factory=dict)  # nothing is inherited from the caller
     stdin: str = ""
     time_limit: float = 7200  # simulated seconds
 
 
 @dataclasses.dataclass(frozen=True)
 class Run:
-    """How a history ended. It ends with the scenario's process; all others are then killed."""
+    """The result of a simulated run. The run ends when the scenario's process exits; all others are then killed."""
 
     status: int  # the scenario's exit status; never 0 if there is a `problem`
     problem: str  # why the simulator gave up: a deadlock, the time limit, the watchdog, a full table
     output: str  # what the scenario printed
-    report: str  # see world.report()
+    report: str  # the text that the scenario has passed to world.report()
     log: str  # all logs, merged; each line is "SECONDS NAME TEXT"
-    hash: str  # of all scheduling, messages and writes
-    seconds: float  # simulated
+    hash: str  # of all thread switches, messages and writes; equal if two runs were identical
+    seconds: float  # the run's length in simulated time
     processor_seconds: float
-    switches: int  # between threads
+    switches: int  # how often the simulator has switched between threads
 
 
 def find_library(programs: pathlib.Path) -> pathlib.Path:
-    """$SHOAL_SIM_LIBRARY, or else the library of the build with these programs, or else that of this tree's build."""
+    """Returns the path of libshoal-sim.so: $SHOAL_SIM_LIBRARY if set, else from the programs' build or this tree's."""
     if named := os.environ.get("SHOAL_SIM_LIBRARY"):
         return pathlib.Path(named).resolve(strict=True)
     for build in (programs.resolve().parent, SOURCE / "build", SOURCE / "build-dev"):
@@ -57,7 +57,7 @@ def find_library(programs: pathlib.Path) -> pathlib.Path:
 
 
 def find_client_library(programs: pathlib.Path) -> pathlib.Path:
-    """The libshoal that was built or installed with these programs."""
+    """Returns the path of the libshoal that was built or installed with these programs."""
     for folder in ("client", "lib", "bin"):
         if (library := programs.resolve().parent / folder / "libshoal.so.0").exists():
             return library
@@ -73,13 +73,13 @@ def run(
     trace: pathlib.Path | None = None,
     patience: float = 20,
 ) -> Run:
-    """Any thread may call it. No option changes the history.
+    """Runs the scenario in the simulator. Thread-safe. No option changes what happens in the run.
 
     core: the processor to run on, as an index into the usable ones. Give each parallel run its own.
     stop_at: at this simulated time, lists the processes for gdb and waits for Enter.
     keep: a directory that receives a copy of world.ROOT at the end.
     trace: a file that receives one line for each hashed event.
-    patience: the real seconds for which a thread may block in the kernel or compute, before the watchdog names it.
+    patience: the real seconds for which a thread may block in the kernel or compute, before the watchdog ends the run.
     """
     _compile_modules()
     with tempfile.NamedTemporaryFile("w+", prefix="shoal-sim-") as exchange:
@@ -102,13 +102,16 @@ def run(
 
 
 def _program(script: pathlib.Path) -> list[str]:
-    """A link to a program keeps its name, by which a joined test knows its cases."""
+    """Returns the command that runs `script`.
+
+    A symlink to a program is not resolved, because a combined test program chooses its tests by the name it is run as.
+    """
     return [sys.executable, "-S", "-u", str(script.resolve())] if script.suffix == ".py" else [str(script.absolute())]
 
 
 @functools.cache
 def _compile_modules() -> None:
-    """Saves each run the time, and gives the first run the same heap as later ones."""
+    """Compiles the modules in advance. That saves time in each run, and gives the first run the same heap as others."""
     for folder in MODULES:
         compileall.compile_dir(folder / "support" if folder == SOURCE / "tests" else folder, quiet=2)
 
@@ -119,7 +122,7 @@ def _environment(scenario: Scenario) -> dict[str, str]:
         "HOME": "/run/sim",
         "TMPDIR": "/run/sim",
         "TZ": "UTC0",
-        # These three save page faults and work at each program's start.
+        # The next three settings save page faults and library initialization at each program's start.
         "GLIBC_TUNABLES": "glibc.malloc.arena_max=1:glibc.malloc.top_pad=16777216",
         "GNUTLS_NO_IMPLICIT_INIT": "1",
         "OPENSSL_CONF": "",
@@ -135,7 +138,7 @@ def _environment(scenario: Scenario) -> dict[str, str]:
 
 
 def run_twice(scenario: Scenario, *, core: int | None = None) -> tuple[Run, str]:
-    """Returns the first run, and the first event in which the second differs, if any."""
+    """Runs the scenario twice. Returns the first run, and a description of the first difference ("" if none)."""
     with tempfile.TemporaryDirectory(prefix="shoal-sim-") as folder:
         traces = [pathlib.Path(folder, name) for name in ("first", "second")]
         runs = [run(scenario, core=core, trace=trace) for trace in traces]

@@ -1,4 +1,7 @@
-"""The scenario for one cell of the fault matrix: PROGRAMS CELL [snapshots] [coded]. It reports the outcome."""
+"""The simulator scenario that runs one cell of the fault matrix, and reports its outcome.
+
+Arguments: PROGRAMS CELL [snapshots] [coded]
+"""
 
 import errno
 import multiprocessing.dummy
@@ -21,7 +24,7 @@ from writer import Writer
 
 class MatrixCluster(SimCluster):
     def is_whole(self) -> bool:
-        """Callers poll this, and a command costs as much as two simulated seconds."""
+        """Slows down callers that poll this: its command takes as much CPU time as simulating two seconds."""
         if not (whole := super().is_whole()):
             time.sleep(2)
         return whole
@@ -47,7 +50,7 @@ class SimTrial(Trial):
         copy(self.data, self.folder / "older")
 
     def harm(self, source: pathlib.Path | None) -> pathlib.Path:
-        """Injects the errors for which the real matrix needs ext4."""
+        """Applies the cell's fault. Simulates the missing, full and read-only disks that need ext4 in real runs."""
         disk, fault, whole = self.cluster.disks[self.victim], self.cell.fault, self.cell.target == WHOLE
         if fault == "missing" and whole:
             disk.detach()
@@ -90,4 +93,5 @@ def main(programs: str, name: str, *variant: str) -> int:
 
 
 if __name__ == "__main__":
-    os._exit(main(*sys.argv[1:]))  # the clients would wait for servers that are stopped
+    # Exit without cleaning up, since closing the clients would wait for servers that are stopped.
+    os._exit(main(*sys.argv[1:]))

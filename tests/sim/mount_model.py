@@ -1,4 +1,4 @@
-"""The client of mount_model.cc, with as much of shoal.FileSystem as the checker needs to read a file."""
+"""Drives the program of mount_model.cc, and offers as much of shoal.FileSystem as the checker needs to read a file."""
 
 import contextlib
 import errno
@@ -23,7 +23,10 @@ class CachedFile:
 
 
 class MountModel:
-    """One thread at a time may use it. Its process starts at the first read, and again if it could not connect."""
+    """A read-only client that caches as a mount's kernel does. Not thread-safe.
+
+    Its process starts at the first read. If that could not connect to the cluster, the next read starts a new one.
+    """
 
     def __init__(self, machine: world.Machine, config: pathlib.Path, cache: pathlib.Path | None = None) -> None:
         self._machine = machine
@@ -51,7 +54,7 @@ class MountModel:
         return size, self._process.stdout.read(count)
 
     def close(self) -> dict[str, int]:
-        """Returns the counters of its disk cache."""
+        """Ends the client's process, and returns the counters of its disk cache by name."""
         output = b""
         if process := self._process:
             self._process = None

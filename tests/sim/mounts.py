@@ -1,4 +1,4 @@
-"""mount(2) without the cost of starting mount(8). Errors are OSError."""
+"""Calls mount(2) and umount2(2) directly, which is cheaper than starting mount(8). Failures raise OSError."""
 
 import ctypes
 import os

@@ -1,8 +1,9 @@
-"""Rewrites a disk as a power cut leaves it, from the undo journal of preload/journal.cc.
+"""Rewrites a simulated disk as a power cut would leave it, using the undo journal that preload/journal.cc writes.
 
-The rules are those of tests/support/fake_files.h. Each sector and each size is as it was at the last sync or at any time
-since. Each change of names survives or not by itself, but only with the earlier changes of the same names. Syncing a
-file does not sync its name. Moves of directories to other parents survive in their order, or they could leave a cycle.
+The rules are those of tests/support/fake_files.h. Each sector and each file size ends up as it was at the last sync, or
+at any time since. Each unsynced creation, rename or removal may survive or not, but if it does, so do the earlier
+changes of the same names. Syncing a file does not sync its name. If a move of a directory to another parent survives,
+so do all earlier such moves, because otherwise the directories could form a cycle.
 """
 
 import collections
@@ -19,8 +20,9 @@ from typing import NamedTuple
 HEADER = struct.Struct("7Q")  # kind, record number, inode, three values, size of the payload
 OVERWRITTEN, SYNCED, SYNC_FAILED, RENAMED, REMOVED, CONTENT = range(6)
 PAGE = 4096
-Place = tuple[int, str]  # a directory's inode, or 0 for nowhere, and a name
-HIERARCHY: Place = (-1, "")  # what each move of a directory to another parent changes
+Place = tuple[int, str]  # a directory's inode (0: no such place) and a name in it
+# A pseudo-name that every move of a directory to another parent counts as changing, so that those moves stay in order.
+HIERARCHY: Place = (-1, "")
 
 
 class Write(NamedTuple):
@@ -28,7 +30,7 @@ class Write(NamedTuple):
     offset: int
     size: int
     old_file_size: int
-    old: memoryview  # ends where the file ended
+    old: memoryview  # the bytes that were overwritten; shorter than `size` if the write extended the file
 
     def split(self, unit: int) -> Iterator["Write"]:
         end = self.offset + self.size
@@ -72,14 +74,14 @@ class Removed(NamedTuple):
 
 
 class MostlyLast(random.Random):
-    """Lets most of what was not synced survive, so that files look whole."""
+    """A random source for power cuts that favours the newest state, so that more unsynced writes survive."""
 
     def randint(self, a: int, b: int) -> int:
         return b if self.random() < 0.6 else super().randint(a, b)
 
 
 def without(changes: list[NameChange], durable: Callable[[NameChange], bool]) -> list[NameChange]:
-    """Leaves out the durable changes, and the earlier ones that they build on."""
+    """Returns `changes` without the durable ones, and without the earlier changes of the same names that those need."""
     rest, needed = [], set[Place]()
     for change in reversed(changes):
         if durable(change) or (needed and needed & change.places()):
@@ -98,11 +100,12 @@ def records_in(journal: memoryview) -> Iterator[tuple[list[int], memoryview]]:
 
 
 class Unsynced:
-    """What a journal says is not durable."""
+    """The writes and name changes in a disk's journal that no sync has made durable."""
 
     def __init__(self, journal: memoryview, paths: dict[int, str]) -> None:
         self.writes: dict[int, list[Write]] = collections.defaultdict(list)
-        self.dropped: dict[int, list[Write]] = collections.defaultdict(list)  # pages that a failed sync gave up
+        # By inode: the pages whose sync has failed. No later sync makes them durable, unless they are written again.
+        self.dropped: dict[int, list[Write]] = collections.defaultdict(list)
         self.names: list[NameChange] = []
         self.removed: dict[int, Removed] = {}
         self.directories = {0}
@@ -124,14 +127,15 @@ class Unsynced:
                 self._sync(inode, a, failed=kind == SYNC_FAILED)
 
     def _sync(self, inode: int, before: int, failed: bool) -> None:
-        """Inode 0 stands for all."""
+        """Applies a sync of `inode` (0: the whole disk) that covers the journal records numbered below `before`."""
         for file in [inode] if inode else list(self.writes):
             writes = self.writes.pop(file, [])
             covered = [write for write in writes if write.number < before]
             rest = writes[len(covered) :]
             if failed and covered:
                 self.dropped[file] += [page for write in covered for page in write.split(PAGE)]
-                rest = [write._replace(offset=0, size=0) for write in covered] + rest  # the size is still to be synced
+                # Keep the covered writes as empty ones, since their changes of the file size are still unsynced.
+                rest = [write._replace(offset=0, size=0) for write in covered] + rest
             elif file in self.dropped:
                 written = {page.offset // PAGE for write in covered for page in write.split(PAGE)}
                 self.dropped[file] = [page for page in self.dropped[file] if page.offset // PAGE not in written]
@@ -162,7 +166,10 @@ def undo_writes(
 
 
 def undo_names(changes: list[NameChange], paths: dict[int, str], staging: str) -> None:
-    """Every file concerned gets a name in `staging`, so that the order of the changes doesn't matter."""
+    """Undoes these creations, renames and removals.
+
+    The files involved are first linked or moved into `staging`, so that the order of the changes doesn't matter.
+    """
     wanted: dict[Place, int] = {}
     for change in reversed(changes):
         wanted.update({change.target: change.replaced, change.source: change.inode})
@@ -196,7 +203,10 @@ def walk(folder: str) -> Iterable[tuple[int, str]]:
 
 
 def rewrite(root: pathlib.Path, journal: memoryview, chance: random.Random | None, sector: int) -> dict[int, int]:
-    """Without `chance`, all that was not synced is lost. Returns the new inode of each file that came back."""
+    """Undoes a random part of the unsynced changes below `root`, or all of them if `chance` is None.
+
+    Returns the new inode number of each removed file that had to be recreated, by its old number.
+    """
     paths = dict([(root.stat().st_ino, str(root)), *walk(str(root))])
     unsynced = Unsynced(journal, paths)
     lost_names = without(unsynced.names, lambda _: bool(chance and chance.randint(0, 1)))

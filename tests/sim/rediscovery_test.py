@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""With a fix left out, the random run or the pairs find its bug again. Usage: rediscovery_test.py PROGRAMS [FIX...]"""
+"""Checks that the simulator finds known bugs again when their fixes are switched off.
+
+Usage: rediscovery_test.py PROGRAMS [FIX...]
+"""
 
 import fnmatch
 import pathlib
@@ -17,11 +20,11 @@ SEEDS = range(1, 2001)
 
 class Bug(NamedTuple):
     finding: str
-    needs: str  # a kind of fault or call. Seeds without it are skipped, to save time
-    pairs: str = ""  # a pattern of those to run before the seeds
+    needs: str  # the kind of fault or call that triggers the bug; seeds without it are skipped to save time
+    pairs: str = ""  # a pattern for the names of fault pairs to try before the seeds
 
 
-BUGS = {  # by the name of their MUTATED
+BUGS = {  # by the name in the MUTATED macro that switches the fix off
     "attr:doubt": Bug("lost append", "evicted-client"),
     "build:failed-disk": Bug("lasting warning", "unmounted", "flipped-bytes/unmounted/*/4+2"),
     "cache:checksum": Bug("wrong bytes", "harm-cache"),

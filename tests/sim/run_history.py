@@ -1,4 +1,7 @@
-"""The scenario of tools/sim. Its argument is the folder of the programs, and its input a plan in JSON."""
+"""The program that tools/sim runs inside the simulator: it carries out one plan of faults and calls, and checks Shoal.
+
+Its argument is the folder of Shoal's programs. It reads the plan as JSON from its standard input.
+"""
 
 import gc
 import pathlib
@@ -33,11 +36,12 @@ def main() -> None:
     injector.run(planned.faults, origin)
     if upgrading:
         upgrading.join()
-    time.sleep(3)  # for the servers that have just been started
+    time.sleep(3)  # lets the servers that have just been restarted come up
     workload.finish()
     ending.judge(workload)
 
 
 if __name__ == "__main__":
-    gc.disable()  # a history is short
-    verdict.start_thread(main).join()  # on the main thread, the binding would wake ten times a second for signals
+    gc.disable()  # a run is too short to need garbage collection
+    # Avoid the main thread: there, Shoal's Python binding would wake ten times a second to check for signals.
+    verdict.start_thread(main).join()

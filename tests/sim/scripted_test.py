@@ -7,7 +7,8 @@ import sys
 
 import launch
 
-SEEDS_OF_A_RACE = range(1, 9)  # for a case that ends in `_race`: the fault shows in some schedules only
+# A case whose name ends in `_race` runs with all these seeds, since its bug shows only in some thread schedules.
+SEEDS_OF_A_RACE = range(1, 9)
 
 
 def main(programs: pathlib.Path, chosen: list[str]) -> int:

@@ -1,4 +1,7 @@
-"""dev_cluster.Cluster inside the simulator. Each server has a machine and a disk; an etcd shares its metaserver's."""
+"""Runs a dev_cluster.Cluster inside the simulator.
+
+Each server has its own simulated machine and disk. Each etcd runs on the machine of its metaserver.
+"""
 
 import collections
 import contextlib
@@ -23,7 +26,10 @@ def kind_of(server: str) -> str:
 
 
 class SimCluster(Cluster):
-    """Change `settings`, `key_lines`, `ext4` and `two_disks` before create(). Clusters need folders of different names."""
+    """A cluster on simulated machines. Set `settings`, `key_lines`, `ext4` and `two_disks` before calling create().
+
+    Host names are derived from the folder's name, so two clusters need folders with different names.
+    """
 
     def __init__(self, programs: pathlib.Path, folder: pathlib.Path, metaservers: int, chunkservers: int) -> None:
         super().__init__(programs, folder, metaservers, chunkservers)
@@ -32,12 +38,13 @@ class SimCluster(Cluster):
         self.own_settings: dict[str, dict[str, str]] = collections.defaultdict(dict)  # by server
         self.key_lines = ["plain = 10.0.0.0/24"]
         self.ext4 = True
-        self.two_disks = False  # for each chunkserver
-        self.previous_programs: dict[str, pathlib.Path] = {}  # by server: the folder of another release
+        self.two_disks = False  # whether each chunkserver has a second disk
+        # By server: the programs of an older release, to run instead.
+        self.previous_programs: dict[str, pathlib.Path] = {}
         self.second_disks: dict[str, world.Disk] = {}
         self.machines = {name: world.Machine(f"{name}.{folder.name}") for name in self.metaservers + self.chunkservers}
         self.disks: dict[str, world.Disk] = {}
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}  # the last that spawn() has made
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}  # by server: the process that spawn() started last
         self.etcd = etcd_stand_in.Etcd(self._relays)
         self._frozen: list[int] = []
         for etcd, metaserver in zip(self.etcds, self.metaservers, strict=False):
@@ -65,7 +72,7 @@ class SimCluster(Cluster):
             enabled = self.shoal("meta", "standby", "enable")
             assert enabled.returncode == 0, enabled.stdout
             self.start(*self.metaservers[1:], environment={"SHOAL_METASERVER_JOIN": self.address("metaserver")})
-            time.sleep(2)  # simulated time is cheaper than asking
+            time.sleep(2)  # lets the standbys catch up; simulated waiting is cheaper than polling
         await_that("the new cluster is well", self.is_whole)
 
     def _install(self, server: str) -> None:
@@ -75,7 +82,7 @@ class SimCluster(Cluster):
         self.configure(server)
 
     def add_chunkserver(self) -> str:
-        """Starts it without waiting."""
+        """Adds a chunkserver and starts it, without waiting until it is ready. Returns its name."""
         with world.time_stopped():
             name = f"chunkserver-{len(self.chunkservers) + 1}"
             self.machines[name] = world.Machine(f"{name}.{self.folder.name}")
@@ -86,7 +93,7 @@ class SimCluster(Cluster):
         return name
 
     def configure(self, server: str) -> None:
-        """Writes its configuration file."""
+        """Writes the server's configuration file from the current settings."""
         key, meta = self.folder / "cluster.key", ", ".join(map(self.address, self.metaservers))
         settings = {
             "name": server,
@@ -108,7 +115,7 @@ class SimCluster(Cluster):
         (self.folder / f"etc/{server}.conf").write_text("".join(lines))
 
     def _relays(self, *etcds: str) -> bool:
-        """An etcd reaches another only through both of their metaservers."""
+        """Returns whether two etcds can talk. Their metaservers relay for them, so both must run and be connected."""
         one, other = (self.machines[etcd] for etcd in etcds)
         pids = [self.pid(etcd.replace("etcd", "metaserver")) for etcd in etcds]
         port = PORTS["metaserver"]
@@ -119,7 +126,7 @@ class SimCluster(Cluster):
         raise NotImplementedError("the simulator has no kernel: use shoal.FileSystem(config=cluster.config)")
 
     def pid(self, server: str) -> int:
-        """0 if it does not run. An etcd runs in the scenario's process."""
+        """Returns the server's process id, or 0 if it doesn't run. An etcd is a thread of this process."""
         if server in self.etcds:
             return os.getpid() if self.etcd.members[server].running else 0
         if server in self.processes:
@@ -141,7 +148,7 @@ class SimCluster(Cluster):
             return super().try_start(server, *words)
 
     def spawn(self, server: str, environment: Mapping[str, str] | None = None) -> None:
-        """Starts a server that does not run, without waiting. It stays a child, so that its exit status is known."""
+        """Starts the server unless it runs, without waiting. It stays our child, so we can read its exit status."""
         if server in self.etcds:
             self.etcd.members[server].start()
         elif not self.pid(server):
@@ -165,7 +172,7 @@ class SimCluster(Cluster):
         holds_within(seconds, lambda: all(not self.pid(name) or self._starts(name) > before[name] for name in before))
 
     def send(self, server: str, how: signal.Signals) -> None:
-        """Sends a signal that ends the server, without waiting."""
+        """Sends the server a signal that ends it, without waiting for its exit. An etcd is simply stopped."""
         if server in self.etcds:
             self.etcd.members[server].stop()
         elif pid := self.pid(server):

@@ -1,6 +1,6 @@
 """Process 1 of a simulation's namespaces. Runs in real time: starts the scenario, watches it, and merges the logs.
 
-launch.py passes a file with its request, and finds the fields of a Run in it afterwards.
+Its argument is a file with launch.py's request in JSON. It overwrites that file with the fields of a launch.Run.
 """
 
 import ctypes
@@ -22,7 +22,7 @@ TICK = 0.25  # real seconds between the watchdog's checks
 
 
 class Header(ctypes.Structure):
-    """As in preload/world.h."""
+    """The start of the simulation's shared memory. It must match struct Header in preload/world.h."""
 
     _fields_ = [
         *((name, ctypes.c_int64) for name in ("seed", "time_limit", "stop_at", "tracing")),
@@ -46,7 +46,10 @@ def text(path: str) -> str:
 
 
 def isolate(core: int | None) -> None:
-    """Hides what differs between hosts and runs. All threads share one core, which makes switches cheapest."""
+    """Hides from the simulation what differs between hosts and between runs, such as /sys and random addresses.
+
+    Also pins all threads to one core, which makes thread switches cheapest.
+    """
     mounts.proc()
     for folder in ("/run", "/sys", "/dev/shm", "/etc/shoal", "/var/lib/shoal", "/var/lib/shoal-marks"):
         if os.path.isdir(folder):
@@ -60,7 +63,8 @@ def isolate(core: int | None) -> None:
     if libc.personality(ADDR_NO_RANDOMIZE) < 0:
         sys.exit("the simulator can't turn off address space randomization")
     os.sched_setaffinity(0, [libc.sched_getcpu() if core is None else cores[core % len(cores)]])
-    os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))  # a woken thread lets its waker go to sleep first
+    # Under SCHED_BATCH, a woken thread doesn't preempt the thread that woke it, which can then go to sleep first.
+    os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
     descriptors = min(resource.getrlimit(resource.RLIMIT_NOFILE)[1], 65536)
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
@@ -87,7 +91,10 @@ def command_of(pid: int) -> str:
 
 
 def pause_for_debugger(header: Header, outer_proc: int) -> None:
-    """Lists the ids that the processes have outside: a debugger inside would use up ids, and change the history."""
+    """Prints a gdb command for each simulated process, and waits for Enter.
+
+    It prints the ids from outside the PID namespace, since a debugger inside would use up ids and change the run.
+    """
     print(f"Stopped at {header.now / 1e9:.6f}. Attach to a process, then press Enter.", file=sys.stderr)
     for pid in filter(command_of, others()):
         handle = os.pidfd_open(pid)
@@ -99,7 +106,10 @@ def pause_for_debugger(header: Header, outer_proc: int) -> None:
 
 
 def watch(scenario: int, header: Header, patience: float, outer_proc: int) -> str:
-    """Returns when the scenario has ended, or names the thread that holds it up. Waiting for a core doesn't count."""
+    """Returns "" when the scenario exits, or else describes a thread that has stalled it for `patience` seconds.
+
+    Time in which the thread only waits for a core is not counted.
+    """
     ended = os.pidfd_open(scenario)
     events, stuck, used_before = -1, 0.0, 0.0
     while not select.select([ended], [], [], TICK)[0]:
@@ -120,7 +130,10 @@ def watch(scenario: int, header: Header, patience: float, outer_proc: int) -> st
 
 
 def end_all(scenario: int) -> int:
-    """Returns the scenario's status. Orphans are reaped only now, since a history would notice the moment."""
+    """Kills and reaps all other processes of the PID namespace, and returns the scenario's exit status.
+
+    Orphans are reaped only now, because reaping them at an arbitrary real time would make runs differ.
+    """
     for pid in others():
         os.kill(pid, signal.SIGKILL)
     status = os.waitstatus_to_exitcode(os.waitpid(scenario, 0)[1])
@@ -136,7 +149,7 @@ def merge_logs(marks: bytes, end: int) -> str:
     for folder, folders, names in os.walk(ROOT):
         folders[:] = [name for name in folders if not os.path.ismount(f"{folder}/{name}")]
         for name in names:
-            if name.endswith(".log") and not name[0].isdigit():  # LevelDB's are numbered
+            if name.endswith(".log") and not name[0].isdigit():  # skips LevelDB's logs, such as 000003.log
                 content = read(f"{folder}/{name}")
                 logs[os.lstat(f"{folder}/{name}").st_ino] = (name.removesuffix(".log"), content)
     lines, merged = [], dict.fromkeys(logs, 0)
@@ -155,7 +168,7 @@ def main(exchange: str) -> None:
         sys.exit("supervisor.py runs only in the namespaces that launch.py makes")
     signal.signal(signal.SIGINT, lambda *_: os._exit(130))
     request = json.loads(read(exchange))
-    answer = open(exchange, "w")  # before a mount can hide it
+    answer = open(exchange, "w")  # opened now, before isolate() can mount something over its directory
     outer_proc = os.open("/proc", os.O_PATH)
     isolate(request["core"])
     world = os.open(f"{PRIVATE}/world", os.O_RDWR | os.O_CREAT)

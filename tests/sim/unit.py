@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs a unit test in simulated time, so that it waits for nothing and goes the same way each time.
+"""Runs a unit test in the simulator, so that its waits take no real time and each run is the same.
 
 Usage: unit.py BUILD/bin/tests/NAME [ARGUMENT...]. SHOAL_SEED also decides the order of the threads.
 """
@@ -13,7 +13,7 @@ import launch
 
 def main(program: pathlib.Path, arguments: list[str]) -> int:
     ours = {name: value for name, value in os.environ.items() if name.startswith(("SHOAL_", "GTEST_"))}
-    ours.pop("SHOAL_TIER", None)  # simulated durations may be asserted
+    ours.pop("SHOAL_TIER", None)  # turns on assertions about elapsed time, which are reliable in simulated time
     environment = ours | {"SHOAL_TEST_DIR": "/run/sim", "TEST_TMPDIR": "/run/sim"}
     library = launch.find_library(program.parents[1])
     run = launch.run(launch.Scenario(program, arguments, int(os.environ.get("SHOAL_SEED", "1")), library, environment))

@@ -1,4 +1,4 @@
-"""A bind mount of a user's file, as a container gets one."""
+"""Bind-mounts a user's file, as a container runtime does."""
 
 import contextlib
 import ctypes
@@ -18,7 +18,10 @@ def _check(result: int, path: object) -> None:
 
 @contextlib.contextmanager
 def bound(file: os.PathLike[str], place: os.PathLike[str] | str, user: int) -> Iterator[None]:
-    """Needs root, but looks the file up as `user`: mount(8) would be squashed, and not find it."""
+    """Bind-mounts `file` at `place` for the block. Needs root, but looks the paths up as `user`.
+
+    mount(8) would look them up as root, which a Shoal mount with root squashing keeps out of a user's directory.
+    """
     with acting_as(user):
         _check(_libc.mount(os.fsencode(file), os.fsencode(place), None, ctypes.c_ulong(_MS_BIND), None), file)
     try:

@@ -1,4 +1,4 @@
-"""The cluster of a test: it lives in a temporary folder, and ends with all its processes and mounts."""
+"""Site: a cluster for one test. It lives in a temporary folder, and all its processes and mounts end with it."""
 
 import contextlib
 import json
@@ -19,7 +19,7 @@ from support.wait import holds_within
 
 MIB = 1 << 20
 CHUNK = 64 * MIB
-DATA_OFFSET = 256 << 10  # in the file of a replica or part
+DATA_OFFSET = 256 << 10  # the offset of the data in the file of a replica or part
 CRASH = re.compile(r".*(?:CHECK failed|Sanitizer|runtime error:|terminate called|assertion failed|stack smashing).*")
 
 
@@ -28,7 +28,7 @@ def content(size: int, seed: object = 0) -> bytes:
 
 
 def write(path: pathlib.Path, data: bytes, offset: int = 0) -> None:
-    """Into a file that may exist; synced and closed."""
+    """Writes `data` at `offset`, then syncs and closes the file. Creates it if necessary, and never truncates it."""
     with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o644), "wb") as file:
         file.seek(offset)
         file.write(data)
@@ -37,12 +37,13 @@ def write(path: pathlib.Path, data: bytes, offset: int = 0) -> None:
 
 
 class Site(Cluster, contextlib.ExitStack):
-    """Each chunkserver counts as a machine. `settings` are the metaservers'; `grace` is 10 s unless given.
+    """A running cluster, used as a context manager. Each chunkserver counts as a separate machine.
 
-    Files have three copies, or one on each of fewer chunkservers. If `mounted`, it is mounted at `mnt`.
+    `settings` are for the metaservers; their `grace` is 10 s unless given. Files have `replicas` copies, or one on each
+    chunkserver if there are fewer. If `mounted`, the file system is mounted at `self.mnt`.
 
-    Leaving it ends all its processes, and fails if one has crashed. With SHOAL_KEEP set, its folder stays.
-    A `path` is one under a mount, or "shoal:/a/b".
+    Leaving the context ends all its processes, and fails if one has crashed. With SHOAL_KEEP set, its folder is kept.
+    The methods take a `path` either below a mount or in the form "shoal:/a/b".
     """
 
     def __init__(
@@ -91,13 +92,13 @@ class Site(Cluster, contextlib.ExitStack):
         assert not crashes, crashes
 
     def run(self, *words: object, seconds: float = 180) -> str:
-        """A shoal command that must succeed. One that may fail goes through shoal()."""
+        """Runs a `shoal` command that must succeed, and returns its output. Use shoal() for one that may fail."""
         done = self.command(words, seconds)
         assert done.returncode == 0, f"{words}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
         return done.stdout
 
     def ask(self, *words: object) -> Any:
-        """The --json of a command, whatever its exit code."""
+        """Runs a `shoal` command with --json, and returns the parsed output, whatever the exit code."""
         return json.loads(self.command((*words, "--json"), 180).stdout)
 
     def command(self, words: tuple[object, ...], seconds: float) -> subprocess.CompletedProcess[str]:
@@ -107,13 +108,13 @@ class Site(Cluster, contextlib.ExitStack):
     # ---- processes ----
 
     def configure(self, server: str, settings: Mapping[str, str]) -> None:
-        """For its next start."""
+        """Changes these settings in the server's configuration file. They take effect at its next start."""
         file = self.folder / f"etc/{server}.conf"
         kept = [line for line in file.read_text().splitlines() if line.partition(" =")[0] not in settings]
         file.write_text("\n".join([*kept, *(f"{key} = {value}" for key, value in settings.items()), ""]))
 
     def add_server(self, *flags: str) -> str:
-        """With the flags of `shoal dev add-chunkserver`."""
+        """Adds a chunkserver by `shoal dev add-chunkserver` with these flags, and returns its name."""
         name = f"chunkserver-{len(self.chunkservers) + 1}"
         self.chunkservers.append(name)
         self.servers.append(name)
@@ -124,7 +125,7 @@ class Site(Cluster, contextlib.ExitStack):
         self.stop(*servers, how=signal.SIGKILL)
 
     def restart(self, *servers: str, **environment: str) -> None:
-        """Also starts those that are down."""
+        """Stops those of the servers that run, and then starts all of them with these extra environment variables."""
         self.stop(*servers)
         self.start(*servers, seconds=60, environment=environment)
 
@@ -134,7 +135,7 @@ class Site(Cluster, contextlib.ExitStack):
     def new_mount(
         self, *flags: object, programs: pathlib.Path | None = None, source: str = "", **environment: str
     ) -> pathlib.Path:
-        """It has nothing cached. Its log is log(mount.name)."""
+        """Mounts the file system at a new directory, which it returns. Nothing is cached. See log(mount.name)."""
         self.mounts += 1
         at = self.top / f"mount-{self.mounts}"
         at.mkdir()
@@ -146,7 +147,7 @@ class Site(Cluster, contextlib.ExitStack):
         return at
 
     def await_sound(self) -> None:
-        """Every checker agrees."""
+        """Waits until `shoal fsck` passes, requires `scrub` and `meta check` to pass, and waits until all is well."""
         assert holds_within(120, lambda: self.shoal("fsck").returncode == 0), self.shoal("fsck").stdout
         self.run("scrub")
         self.run("meta", "check")
@@ -155,23 +156,26 @@ class Site(Cluster, contextlib.ExitStack):
     # ---- files ----
 
     def put(self, path: str, data: bytes) -> None:
-        """Without a mount, like read(). It is not synced."""
+        """Stores `data` as the file `path` with `shoal cp`, so no mount is needed. The file is not synced."""
         (self.top / "put").write_bytes(data)
         self.run("cp", self.top / "put", path)
 
     def read(self, path: str) -> bytes:
-        """By a new client."""
+        """Returns the file's content as read by `shoal cat`, which is a new client with nothing cached."""
         line = [str(self.programs / "shoal"), "cat", path]
         return subprocess.run(line, stdout=subprocess.PIPE, env=self.environment, check=True, timeout=180).stdout
 
     def can_read(self, path: str, seconds: float) -> bool:
-        """A reader waits for servers that may come back."""
+        """Returns whether the file can be read within `seconds`. Readers wait for absent servers, hence the limit."""
         with contextlib.suppress(subprocess.TimeoutExpired):
             return self.command(("cat", path), seconds).returncode == 0
         return False
 
     def code(self, path: object, shape: str = "4+2", *flags: str, after: str = "1d") -> None:
-        """Codes all below `path` now. What is written or thawed later stays replicas, until `after` or apply()."""
+        """Erasure-codes everything below `path` now.
+
+        Chunks that are written later stay replicated until the time `after` has passed, or until apply() is called.
+        """
         self.run("policy", "set", path, "--code", shape, "--after", after, "--recursive", *flags)
         self.apply(path)
 
@@ -182,11 +186,11 @@ class Site(Cluster, contextlib.ExitStack):
         return list(json.loads(self.run("stat", path, "--json"))["chunks"])
 
     def shapes(self, path: object) -> list[str]:
-        """For each chunk "4+2", or "" if it has replicas."""
+        """Returns the erasure code of each chunk of the file, such as "4+2", or "" for a replicated chunk."""
         return [chunk.get("code") or "" for chunk in self.chunks(path)]
 
     def parts(self, path: object, chunk: int = 0) -> dict[int, str]:
-        """The server of each part."""
+        """Returns the name of the server that holds each part of an erasure-coded chunk, by part number."""
         return {part["part"]: part["name"] for part in self.chunks(path)[chunk].get("parts", [])}
 
     def file_of(self, chunk: Mapping[str, Any], piece: Mapping[str, Any]) -> pathlib.Path:
@@ -201,18 +205,22 @@ class Site(Cluster, contextlib.ExitStack):
         write(self.part_file(path, part, chunk), b"damaged on purpose", DATA_OFFSET + 4096 * block)
 
     def files_on_disks(self) -> set[pathlib.Path]:
-        """Replicas and parts, finished or not, but for those in packs."""
+        """Returns the chunkservers' files of replicas and parts, finished or not. Packed replicas are left out."""
         found = [*self.folder.glob("chunkserver-*/chunks/*/*"), *self.folder.glob("chunkserver-*/tmp/*")]
-        return {file for file in found if file.name not in ("probe", "latency", "pulse")}  # the disks' probes
+        # Leave out the files with which the chunkservers test their disks.
+        return {file for file in found if file.name not in ("probe", "latency", "pulse")}
 
     def left_over(self, *paths: object) -> set[pathlib.Path]:
-        """What the disks have besides the chunks of these files."""
+        """Returns the replica and part files on the disks that belong to none of the files `paths`."""
         chunks = [chunk for path in paths for chunk in self.chunks(path)]
         named = {self.file_of(chunk, piece) for chunk in chunks for piece in chunk["replicas"] + chunk.get("parts", [])}
         return self.files_on_disks() - named
 
     def deletes_until(self, condition: Callable[[], object], seconds: float = 60) -> bool:
-        """Backs the metadata up meanwhile, because deleted chunks are kept until the next backup."""
+        """Waits for `condition`, and returns whether it held in time.
+
+        Meanwhile it keeps backing the metadata up, because the chunks of deleted files are kept until the next backup.
+        """
 
         def holds() -> bool:
             if not (held := bool(condition())):

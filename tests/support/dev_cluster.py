@@ -17,25 +17,29 @@ from typing import Any
 
 from support.wait import holds_within
 
-PORTS = random.SystemRandom().sample(range(10_000, 32_000), 2000)  # not by the seed, which other tests share
+# Candidate ports. They must not depend on the test seed, since tests that run in parallel share it.
+PORTS = random.SystemRandom().sample(range(10_000, 32_000), 2000)
 
 
 def free_address() -> str:
-    """Below the ports that the kernel gives to connections: one of those could take it before it is used."""
+    """Returns a free loopback address. Its port is below the ephemeral range, so no outgoing connection can take it."""
     while True:
         port = PORTS.pop()
         with socket.socket() as probe, contextlib.suppress(OSError):
-            probe.bind(("127.0.0.1", port))  # without SO_REUSEADDR, which would give a stopped server's port
+            probe.bind(("127.0.0.1", port))  # no SO_REUSEADDR: it would accept a port reserved for a stopped server
             return f"127.0.0.1:{port}"
 
 
 def environment_with(more: Mapping[str, str]) -> dict[str, str]:
-    """Also on a thread of its own, while pytest deletes a variable between two tests."""
+    """Returns this process's environment plus `more`.
+
+    It is safe on a background thread, even if pytest deletes a variable between two tests while this reads them.
+    """
     return {**{name: value for name in os.environ if (value := os.environ.get(name)) is not None}, **more}
 
 
 def state_of(pid: int) -> str:
-    """As ps(1) has it; "Z" also for a process that is gone."""
+    """Returns the process's state letter as ps(1) shows it, or "Z" if the process is gone."""
     try:
         return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0].replace("X", "Z")
     except OSError:
@@ -43,9 +47,12 @@ def state_of(pid: int) -> str:
 
 
 def has_ended(pid: int) -> bool:
-    """A process shows as a zombie while its other threads still hold its locks and ports."""
+    """Returns whether all threads of the process have exited.
+
+    The zombie state alone doesn't prove that: other threads may still run, and hold the process's locks and ports.
+    """
     try:
-        return state_of(pid) == "Z" and len(os.listdir(f"/proc/{pid}/task")) <= 1  # none while it is being reaped
+        return state_of(pid) == "Z" and len(os.listdir(f"/proc/{pid}/task")) <= 1  # 0 tasks while it is being reaped
     except OSError:
         return True
 
@@ -60,7 +67,10 @@ def is_locked(pid_file: pathlib.Path) -> bool:
 
 
 def worker_of(keeper: int) -> int:
-    """The process that serves a mount. A mount of an older release serves itself."""
+    """Returns the pid of the child that serves a mount, given the pid of the mount's supervising process.
+
+    A mount of an older release has no such child, so `keeper` itself is returned.
+    """
     found = subprocess.run(["pgrep", "--newest", "--exact", "shoal", "--parent", str(keeper)], stdout=subprocess.PIPE)
     return int(found.stdout or keeper)
 
@@ -76,12 +86,12 @@ class Cluster:
         self.etcds = [etcd_of(name) for name in self.metaservers] if metaservers > 1 else []
         self.chunkservers = [f"chunkserver-{n}" for n in range(1, chunkservers + 1)]
         self.servers = self.etcds + self.metaservers + self.chunkservers
-        self.mnt = folder / "mnt"  # where `shoal dev start` mounts it
+        self.mnt = folder / "mnt"  # where `shoal dev start` mounts the file system
         self.mounts = 0
         self.held_ports: set[int] = set()
 
     def shape(self, replicas: int = 0) -> list[str]:
-        """The flags of `shoal dev start`. By default every chunkserver has a replica of everything."""
+        """Returns the flags for `shoal dev start`. By default, every chunkserver has a copy of each file."""
         return [
             f"--chunkservers={len(self.chunkservers)}",
             f"--replicas={replicas or len(self.chunkservers)}",
@@ -89,11 +99,11 @@ class Cluster:
         ]
 
     def create(self, *flags: str, replicas: int = 0) -> None:
-        """Starts it for the first time, without a mount."""
+        """Creates the cluster and starts its servers, without mounting it."""
         self.dev("start", "--no-mount", *flags, *self.shape(replicas))
 
     def dev(self, *words: object) -> str:
-        """A `shoal dev` command that must succeed."""
+        """Runs a `shoal dev` command on this cluster, which must succeed, and returns its output."""
         done = self.shoal("dev", *map(str, words), "--dir", str(self.folder))
         assert done.returncode == 0, done.stdout
         return done.stdout
@@ -112,7 +122,7 @@ class Cluster:
         )
 
     def mount(self, timeout: str) -> pathlib.Path | None:
-        """A new one, which has nothing cached."""
+        """Mounts the file system at a new directory, with nothing cached. Returns that, or None if mounting fails."""
         self.mounts += 1
         at = self.folder.parent / f"mount-{self.mounts}"
         at.mkdir()
@@ -129,7 +139,7 @@ class Cluster:
             return str(page.read().decode())
 
     def metric(self, server: str, name: str) -> float:
-        """The sum of the series that begin with `name`."""
+        """Returns the sum of all the server's Prometheus series whose names begin with `name`."""
         return sum(float(line.split()[-1]) for line in self.metrics(server).splitlines() if line.startswith(name))
 
     def is_well(self) -> bool:
@@ -139,22 +149,26 @@ class Cluster:
         return dict(json.loads(self.shoal("meta", "standby", "status", "--json").stdout))
 
     def is_whole(self) -> bool:
-        """Well, and no standby is catching up, which is no reason for a warning."""
+        """Returns whether all is well and all standbys are in sync. One that is catching up causes no warning."""
         return self.is_well() and (not self.etcds or self.is_in_sync())
 
     def is_in_sync(self) -> bool:
         return [one["state"] for one in self.standbys().get("members", [])].count("in_sync") == len(self.metaservers) - 1
 
     def pid(self, server: str) -> int:
-        """0 if it does not run."""
+        """Returns the server's process id, or 0 if it doesn't run."""
         with contextlib.suppress(OSError, ValueError):
             file = self.folder / f"run/{server}.pid"
             pid = int(file.read_text())
-            return pid if state_of(pid) != "Z" and is_locked(file) else 0  # a killed server's number is used again
+            # Check the lock too, since another process may have got the pid of a killed server.
+            return pid if state_of(pid) != "Z" and is_locked(file) else 0
         return 0
 
     def begin_start(self, server: str, environment: Mapping[str, str] | None = None) -> subprocess.Popen[bytes]:
-        """The process ends when the server is ready or has refused; what it says is in the server's log."""
+        """Starts the server as a daemon, with its output going to its log.
+
+        The returned process exits once the server is ready or has refused to start.
+        """
         kind, log = server.partition("-")[0], self.folder / f"log/{server}.log"
         settings = [f"--config={self.folder}/etc/{server}.conf"]
         if kind == "etcd":
@@ -172,7 +186,7 @@ class Cluster:
             )
 
     def try_start(self, server: str, *words: object) -> subprocess.CompletedProcess[str]:
-        """Returns when a metaserver or chunkserver is ready or has refused, with what it said."""
+        """Starts a metaserver or chunkserver, and waits until it is ready or has refused. The result has its output."""
         program, config = self.programs / f"shoal-{server.partition('-')[0]}", self.folder / f"etc/{server}.conf"
         return subprocess.run(
             [program, "--daemon", "--config", config, *map(str, words)],
@@ -183,7 +197,7 @@ class Cluster:
         )
 
     def start(self, *servers: str, seconds: float = 15, environment: Mapping[str, str] | None = None) -> None:
-        """A server may refuse, or wait for something that never comes."""
+        """Starts the servers, and waits up to `seconds` for them. It is no error if one refuses or never gets ready."""
         starting = [self.begin_start(server, environment) for server in servers]
         holds_within(seconds, lambda: all(one.poll() is not None for one in starting))
 
@@ -203,9 +217,12 @@ class Cluster:
             self.hold_ports(server)
 
     def hold_ports(self, server: str) -> None:
-        """Else the new cluster of another test may get them. The server can still listen there, as in held_port.h."""
+        """Reserves a stopped server's ports, so that another test's new cluster can't take them.
+
+        The server can still listen on them when it restarts, as held_port.h explains.
+        """
         for name in ("listen", "http"):
-            with contextlib.suppress(OSError, IndexError, ValueError):  # mounts and etcds have none
+            with contextlib.suppress(OSError, IndexError, ValueError):  # mounts and etcds don't have these settings
                 port = int(self.setting(server, name).rpartition(":")[2])
                 if port not in self.held_ports:
                     holder = socket.socket()
@@ -216,7 +233,7 @@ class Cluster:
 
     @contextlib.contextmanager
     def frozen(self, server: str) -> Iterator[None]:
-        """Meanwhile a copy of its directory is of one instant, as a snapshot is."""
+        """Stops the server or mount with SIGSTOP for the block, so that a copy of its directory is of one instant."""
         pid = self.pid(server)
         if pid and server not in self.servers:
             pid = worker_of(pid)

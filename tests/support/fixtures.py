@@ -1,4 +1,4 @@
-"""A plugin of pytest, which ctest always loads. A module that needs it says so in `pytest_plugins`."""
+"""A pytest plugin with shared fixtures. ctest always loads it; a module that needs it lists it in `pytest_plugins`."""
 
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -8,7 +8,10 @@ import pytest
 
 @pytest.fixture(scope="class", autouse=True)  # type: ignore[untyped-decorator]  # mypy runs without pytest
 def class_cleanups(request: pytest.FixtureRequest) -> Iterator[None]:
-    """pytest 7 ignores a class cleanup that fails, such as that of a shared Site in which a server has crashed."""
+    """Raises the error of a failed class cleanup, which pytest 7 ignores.
+
+    The cleanup of a cluster that a class shares fails in this way if one of its servers has crashed.
+    """
     yield
     for _, error, _ in getattr(request.cls, "tearDown_exceptions", []):
         raise error
@@ -16,7 +19,10 @@ def class_cleanups(request: pytest.FixtureRequest) -> Iterator[None]:
 
 @pytest.fixture(scope="module")  # type: ignore[untyped-decorator]
 def outcomes(request: pytest.FixtureRequest) -> Iterator[dict[object, Future[None]]]:
-    """For cases that mostly wait: calls the module's run_case(case) for each selected `case`, three at a time."""
+    """Runs the module's run_case(case) for each selected `case`, three at a time, and yields their futures by case.
+
+    This speeds up modules whose cases mostly wait.
+    """
     cases = [item.callspec.params["case"] for item in request.session.items if item.module is request.module]
     with ThreadPoolExecutor(3) as pool:
         yield {case: pool.submit(request.module.run_case, case) for case in cases}

@@ -1,7 +1,7 @@
-"""The actor that uses trash, quotas, clones and snapshots on the tree that a test's other actors write.
+"""A test actor that uses the trash, quotas, clones and snapshots on the tree that the test's other actors write.
 
-What a snapshot or a clone has shown once, it must show for ever. Python tests import it; tests/fault/historian.h runs
-one step at a time as a program. An AssertionError says which promise was broken.
+It checks that a snapshot or an unmodified clone never changes. Python tests import it; tests/fault/historian.h runs it
+as a program, one step at a time. An AssertionError says which guarantee was broken.
 """
 
 import argparse
@@ -21,15 +21,18 @@ CHUNK = 64 << 20
 EDGE = 512 << 10
 SMALL = 4 << 20
 KEPT_ROUNDS = 2
-PATIENCE = 120  # seconds, for a metaserver to come back
-UNREACHABLE = 3  # an exit status
+PATIENCE = 120  # seconds for which a command is retried while no metaserver is reachable
+UNREACHABLE = 3  # the exit status of `shoal` when it can't reach the cluster
 HOME = "historian"
 
-Sums = dict[str, str]  # by path below a tree's top
+Sums = dict[str, str]  # each entry's mode and a summary of its content, by its path relative to the tree's top
 
 
 def checksum(path: pathlib.Path, size: int, whole: bool) -> str:
-    """Unless `whole`, a large file counts only near its end and its chunks' borders, where the actors write."""
+    """Returns a hash of the file's content.
+
+    Unless `whole`, a large file is read only near its end and its chunk boundaries, which is where the tests write.
+    """
     starts = [*range(0, size, EDGE)]
     if size > SMALL and not whole:
         starts = [at for at in starts if at % CHUNK in (0, EDGE, CHUNK - EDGE) or at + 2 * EDGE >= size]
@@ -65,17 +68,20 @@ def expect_sums(top: pathlib.Path, wanted: Sums, whole: bool = False) -> None:
 
 
 class Historian:
-    """`may_lose`: all chunkservers may lose power, so that fsync is right to fail.
-    `uncloned`: a directory at the top, of which nothing is cloned."""
+    """Takes snapshots and clones in rounds, and checks that those of earlier rounds are unchanged.
+
+    `may_lose`: all chunkservers may lose power in this test, so fsync may fail with EIO.
+    `uncloned`: a top-level directory from which nothing is cloned.
+    """
 
     def __init__(self, program: pathlib.Path, config: pathlib.Path, mount: pathlib.Path, seed: int, *,
                  whole: bool = False, may_lose: bool = False, uncloned: str = "") -> None:
         self.program, self.config, self.mount, self.chance = program, config, mount, random.Random(seed)
         self.whole, self.may_lose, self.uncloned = whole, may_lose, uncloned
-        self.kept: dict[str, dict[str, Sums]] = {}  # by round: its snapshot and clones, by their paths
+        self.kept: dict[str, dict[str, Sums]] = {}  # by round: the checksums of its snapshot and clones, by path
 
     def shoal(self, *words: str, unless: str = "") -> bool:
-        """False if it fails with the text `unless`."""
+        """Runs a `shoal` command, which must succeed. But returns False if it fails with `unless` in its error text."""
         end = time.monotonic() + PATIENCE
         while True:
             done = subprocess.run([self.program, *words, "--config", self.config], capture_output=True, text=True)
@@ -109,21 +115,22 @@ class Historian:
             top = self.chance.choice(files).partition("/")[0]
             kept[f"{own}/past"] = self.clone_and_undelete(f"{snapshot}/{top}", f"{own}/past")
             self.count_anew(top if seen[top].startswith("d") else HOME)
-        self.shoal("snapshot", "delete", "shoal:/", "brief")  # which passes its past records on to the older one
+        # Deleting this snapshot makes the metaserver hand the old metadata that it preserved to the older snapshot.
+        self.shoal("snapshot", "delete", "shoal:/", "brief")
         self.verify(self.mount)
         if len(self.kept) == KEPT_ROUNDS:
             self.forget(self.chance.choice(list(self.kept)))
         self.kept[name] = kept
 
     def keep_clone(self, source: str, name: str) -> None:
-        """One more for the last round."""
+        """Clones `source`, and adds the clone to those of the last round, which verify() checks."""
         last = list(self.kept)[-1]
         clone = f"{HOME}/{last}/{name}"
         self.shoal("clone", f"shoal:/{source}", f"shoal:/{clone}")
         self.kept[last][clone] = sums_of(self.mount / clone, self.whole)
 
     def scribble(self, source: str, clone: str) -> None:
-        """Changes a clone, which must leave the snapshot and the live file alone."""
+        """Clones a file and changes the clone. That must affect neither the snapshot nor the live file."""
         self.shoal("clone", f"shoal:/{source}", f"shoal:/{clone}")
         (self.mount / clone).chmod(0o600)
         try:
@@ -140,12 +147,17 @@ class Historian:
         sums, path = sums_of(self.mount / source, self.whole), self.mount / clone
         self.shoal("clone", f"shoal:/{source}", f"shoal:/{clone}")
         remove_tree(path)
-        self.shoal("undelete", f"shoal:/{clone}", "--since", "1h")  # a fault may split the run of removals
+        # By default, undelete restores only the last unbroken series of removals. A fault may have put a pause into
+        # this one, so use --since.
+        self.shoal("undelete", f"shoal:/{clone}", "--since", "1h")
         expect_sums(path, sums, self.whole)
         return sums
 
     def count_anew(self, directory: str) -> None:
-        """The root's quota is never counted anew: that would hide a drift from `meta check`."""
+        """Removes the directory's quota and sets it again, which makes the metaserver recount its usage.
+
+        Never do this for the root directory: it would hide from `meta check` that the root's counts have gone wrong.
+        """
         self.shoal("quota", "remove", f"shoal:/{directory}")
         self.shoal("quota", "set", f"shoal:/{directory}", "--size", "500GB")
 

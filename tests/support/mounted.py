@@ -1,4 +1,4 @@
-"""Calls that work both in a real mount and on the paths and files of tests/sim/client_path.py."""
+"""File operations that work both in a real mount and on the simulator's stand-in for one (tests/sim/client_path.py)."""
 
 import contextlib
 import io
@@ -16,7 +16,7 @@ def fsync(file: IO[bytes]) -> None:
 
 
 def drop_page_cache(file: IO[bytes]) -> None:
-    with contextlib.suppress(io.UnsupportedOperation):  # the library's files have no descriptor
+    with contextlib.suppress(io.UnsupportedOperation):  # a file opened through the client library has no descriptor
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 

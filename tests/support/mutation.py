@@ -1,11 +1,11 @@
-"""Switches off a safeguard of a program, to see that a test notices."""
+"""Switches off a safeguard in a Shoal program, to check that a test then fails."""
 
 import os
 import pathlib
 
 
 def mutated(programs: pathlib.Path, name: str) -> dict[str, str]:
-    """What to add to the program's environment. Nothing for an empty name."""
+    """Returns the environment variables that switch off the safeguard `name` in a program, or {} if `name` is empty."""
     if not name:
         return {}
     return {

@@ -1,4 +1,4 @@
-"""Three ordinary users who fill a directory at once, each until a limit of its user or group stops it."""
+"""Three ordinary users who fill a directory at the same time, each until a user or group quota stops them."""
 
 import collections
 import concurrent.futures
@@ -10,7 +10,7 @@ from support.users import ANN, BOB
 
 CAT = 4003
 USERS = (ANN, BOB, CAT)
-LAB = 5000  # a group of which all three are members
+LAB = 5000  # a group of which all three users are members
 FILLER = """
 import errno, os, sys
 def until_refused(step):
@@ -41,12 +41,15 @@ print(written)
 
 
 def as_member(user: int) -> list[str]:
-    """The beginning of a command line that runs a program as this user, in its own group and in LAB."""
+    """Returns the beginning of a command line that runs a program as this user, in the user's own group and in LAB."""
     return ["setpriv", f"--reuid={user}", f"--regid={user}", f"--groups={LAB}"]
 
 
 def fill(folders: Iterable[pathlib.Path]) -> int:
-    """Each user writes, then creates, through each of these paths of one directory. Returns the bytes accepted."""
+    """Has each user write data and then create files until a quota refuses. Returns the total of bytes written.
+
+    `folders` are paths of the same directory. Each user runs one process in each of them, all at the same time.
+    """
     fillers = [
         subprocess.Popen(
             [*as_member(user), "/usr/bin/python3", "-S", "-c", FILLER, f"{user}-{number}"],
@@ -58,7 +61,7 @@ def fill(folders: Iterable[pathlib.Path]) -> int:
         for number, folder in enumerate(folders)
         for user in USERS
     ]
-    for filler in fillers:  # all have their first files before anybody uses up the limit
+    for filler in fillers:  # waits until all have created their first files, before any can use up the quota
         assert filler.stdout and filler.stdout.readline()
     with concurrent.futures.ThreadPoolExecutor(len(fillers)) as pool:
         outputs = list(pool.map(lambda filler: filler.communicate("", timeout=100)[0], fillers))
@@ -67,7 +70,7 @@ def fill(folders: Iterable[pathlib.Path]) -> int:
 
 
 def found_in(folder: pathlib.Path, field: str = "st_uid") -> dict[int, tuple[int, int]]:
-    """The bytes and the files of each user, or of each group with "st_gid", by a walk through a mount."""
+    """Walks `folder`, and returns the bytes and the number of inodes of each user, or with "st_gid" of each group."""
     sums: dict[int, tuple[int, int]] = collections.defaultdict(lambda: (0, 0))
     for status, is_file in {path.lstat().st_ino: (path.lstat(), path.is_file()) for path in folder.rglob("*")}.values():
         size, files = sums[owner := getattr(status, field)]

@@ -1,4 +1,4 @@
-"""A process of an ordinary user that makes the file calls that a test tells it to."""
+"""A helper process that runs as an ordinary user, and makes the file calls that a test sends it as lines of Python."""
 
 import os
 import pathlib
@@ -10,7 +10,8 @@ from support.users import ANN
 from support.wait import await_that, holds_within
 
 PATIENCE = 60  # seconds
-# Runs each line, and answers with `value` or the name of the error.
+# The helper process's program. It executes each input line, and prints the variable `value` ("ok" unless the line sets
+# it), or the name of the error.
 SCRIPT = """
 import errno, fcntl, mmap, os, resource, signal, sqlite3, struct, sys, threading
 from support import wal
@@ -35,7 +36,10 @@ for line in sys.stdin:
 
 
 class Program:
-    """It works in `folder`. The test itself need open nothing there, and so goes on while the mount is frozen."""
+    """A helper process that executes lines of Python in `folder`.
+
+    The test itself then needs no file open there, so it doesn't block while the mount is frozen.
+    """
 
     def __init__(self, folder: pathlib.Path, user: int = ANN) -> None:
         command = [sys.executable, "-S", "-c", SCRIPT, str(folder), str(user)]
@@ -68,14 +72,14 @@ class Program:
         await_that(f"{line} gives {answer}", lambda: self.run(line) == answer, seconds)
 
     def blocks(self, line: str) -> bool:
-        """Whether the line takes over a second. If so, its answer is yet to be read."""
+        """Starts the line, and returns whether it takes over a second. If so, the caller must still read answer()."""
         self.begin(line)
         return not (self.answers_within(1) and self.answer())
 
     def await_blocked(self) -> None:
-        """Until the line that it has begun waits for a mount, which must be frozen."""
+        """Waits until the line started with begin() is blocked in a FUSE request. The mount must be frozen."""
         place = pathlib.Path(f"/proc/{self.process.pid}/wchan")
-        # Not every kernel names the place. Then the pause has to do.
+        # Not every kernel shows in wchan where a process sleeps. On those, this just waits for 5 s.
         holds_within(5, lambda: "request" in place.read_text() or "fuse" in place.read_text())
 
     def end(self) -> None:

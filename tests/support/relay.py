@@ -1,4 +1,4 @@
-"""A way to a server that a test can cut."""
+"""A TCP proxy in front of a server, with which a test can delay or interrupt its connections."""
 
 import contextlib
 import socket
@@ -8,7 +8,10 @@ from collections.abc import Iterator
 
 
 class Relay:
-    """Passes connections on to a port of this machine. While `port` is 0 or closed, it ends them, and counts them."""
+    """Forwards connections to `port` on this machine.
+
+    While `port` is 0 or nothing listens there, it closes new connections, and counts them in `refused`.
+    """
 
     def __init__(self, port: int = 0, delay: float = 0) -> None:
         self.delay = delay  # seconds, in each direction

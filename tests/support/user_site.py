@@ -1,4 +1,4 @@
-"""A cluster as its users meet it: they have private homes, and their mounts have a client key that squashes root."""
+"""A test cluster for several users: they have private homes, and the mounts have a client key that squashes root."""
 
 import functools
 import os
@@ -28,9 +28,10 @@ def home(mount: pathlib.Path, user: int = ANN) -> pathlib.Path:
 
 
 class UserSite(Site):
-    """Its mounts have the kind of key that `key` names. The commands of run() and shoal() have the cluster key.
+    """A cluster with home directories. `key`, one of KEYS, is the kind of key that its mounts use.
 
-    Root can't enter the homes through a mount that squashes it: use shell(), program() or users.acting_as().
+    The commands of run() and shoal() use the cluster key. Root can't enter the homes through a mount that squashes
+    root, so use shell(), program() or users.acting_as() there.
     """
 
     def __init__(
@@ -64,7 +65,8 @@ class UserSite(Site):
         finally:
             self.run("umount", at)
 
-    # The cluster's files and programs are root's, even while a test acts as a user.
+    # The cluster's files and programs belong to root, so the next four methods act as root even while a test acts as a
+    # user.
 
     @acting_as(ROOT)
     def command(self, words: tuple[object, ...], seconds: float) -> subprocess.CompletedProcess[str]:
@@ -83,7 +85,7 @@ class UserSite(Site):
         return super().read(path)
 
     def make_key(self, name: str, *rights: str, user: int = ANN) -> pathlib.Path:
-        """A client key, in a file that only this user may read."""
+        """Creates a client key with these rights, and returns its file, which only `user` may read."""
         file = pathlib.Path(self.top / f"{name}.key")
         file.touch(0o600)
         file.write_text(self.run("key", "client", name, *rights))
@@ -91,7 +93,10 @@ class UserSite(Site):
         return file
 
     def key_file(self, kind: str = "") -> pathlib.Path:
-        """All mounts with one kind of key share it. A client key is named "mounts-KIND"."""
+        """Returns the key file that all mounts with this kind of key share. A client key is made at first use.
+
+        Its name is "mounts-KIND".
+        """
         kind = kind or self.key
         if kind == "cluster":
             return pathlib.Path(self.folder / "cluster.key")
@@ -103,38 +108,42 @@ class UserSite(Site):
     def new_mount(
         self, *flags: object, programs: pathlib.Path | None = None, source: str = "", **environment: str
     ) -> pathlib.Path:
-        """It has a process of its own. `flags` may name another key, with "--key"."""
+        """Makes a mount that shares its process with no other. It uses the site's key, unless `flags` has "--key"."""
         flags = ("-o", "nosharecache", *([] if "--key" in flags else ["--key", self.key_file()]), *flags)
         return pathlib.Path(super().new_mount(*flags, programs=programs, source=source, **environment))
 
     def relay(self, delay: float = 0) -> Relay:
-        """A way to the metaserver, for a mount's "--meta"."""
+        """Returns a TCP proxy in front of the metaserver. Pass its address to a mount with "--meta"."""
         return Relay(int(self.setting("metaserver", "listen").rpartition(":")[2]), delay)
 
     def kill_mount(self, mount: pathlib.Path) -> None:
-        """Both of its processes, so that its buffered writes are lost."""
+        """Kills both processes of the mount, the supervisor and the worker, so that its buffered writes are lost."""
         keeper = self.pid(mount.name)
         worker = worker_of(keeper)
-        os.kill(keeper, signal.SIGKILL)  # the worker ends with it
+        os.kill(keeper, signal.SIGKILL)  # the worker process dies with its supervisor
         await_that("the mount dies", lambda: has_ended(keeper) and has_ended(worker))
 
     def session_of(self, mount: pathlib.Path) -> str:
-        """The newest one, for `shoal evict`."""
+        """Returns the id of the mount's newest session, in the form that `shoal evict` takes."""
         clients = [one for one in self.ask("clients")["clients"] if one["name"] == f"mount:{mount}"]
         return str(max(clients, key=lambda one: one["session"])["session_hex"])
 
     def sync_devices(self, mount: str) -> list[str]:
-        """The loop devices by which the mount of this name hears of sync(2)."""
+        """Returns the loop devices that the mount of this name has open in order to notice sync(2)."""
         links = pathlib.Path(f"/proc/{worker_of(self.pid(mount))}/fd").iterdir()
         return [link for link in map(os.path.realpath, links) if link.startswith("/dev/loop")]
 
     def unsynced_bytes(self) -> int:
-        """As the chunkservers have last reported them."""
+        """Returns the total of unsynced bytes, according to the chunkservers' latest heartbeats."""
         return sum(one["unsynced_bytes"] for one in self.ask("servers")["servers"])
 
     def assert_all_synced(self) -> None:
-        """By the chunkservers' next reports. It can't wait longer, as they sync by themselves after ten seconds."""
-        fresh = time.monotonic() + 2 * SLOWNESS  # a report that arrives later was made after this call
+        """Asserts that the chunkservers' next heartbeats report no unsynced bytes.
+
+        It must not wait longer than that, because chunkservers sync by themselves after ten seconds.
+        """
+        # A heartbeat that arrives after this time was made after this call began.
+        fresh = time.monotonic() + 2 * SLOWNESS
         left = 0
 
         def is_known() -> bool:
@@ -152,7 +161,7 @@ class UserSite(Site):
 
     @functools.cached_property
     def users_shoal(self) -> pathlib.Path:
-        """The command, in a place that the users can reach."""
+        """The path of the `shoal` program, or of a copy of it if ordinary users can't reach the original."""
         program = pathlib.Path(self.programs / "shoal")
         if all(one.stat().st_mode & stat.S_IXOTH for one in (program, *program.resolve().parents)):
             return program
@@ -160,7 +169,7 @@ class UserSite(Site):
 
     @acting_as(ROOT)
     def shell(self, user: int, script: str, key: object = "") -> subprocess.CompletedProcess[str]:
-        """Without a `key`, `shoal` borrows one from the mount whose path it is given."""
+        """Runs a shell script as `user`. Without a `key`, `shoal` borrows one from the mount that its path lies in."""
         environment = {"PATH": f"{self.users_shoal.parent}:/usr/bin:/bin", "HOME": "/nonexistent"}
         return subprocess.run(
             ["sh", "-ec", script],
@@ -175,19 +184,22 @@ class UserSite(Site):
         )
 
     def do(self, user: int, script: str) -> str:
-        """A script that must succeed."""
+        """Runs a shell script as `user`, which must succeed, and returns its output."""
         done = self.shell(user, script)
         assert done.returncode == 0, (script, done.stdout)
         return done.stdout
 
     def program(self, folder: pathlib.Path, user: int = ANN) -> Program:
-        """It ends with the site."""
+        """Starts a helper process that makes file calls in `folder` as `user`. It is killed when the site is closed."""
         program = Program(folder, user)
         self.callback(program.end)
         return program
 
     def assert_root_is_kept_out(self, folder: pathlib.Path, file: str) -> None:
-        """Of a private directory, and of a file in it, although the kernel lets root through to cached names."""
+        """Asserts that root can use neither the private directory `folder` nor `file` in it.
+
+        The kernel lets root reach names that it has cached, so the mount itself must refuse.
+        """
         if ROOT == ANN:
             return
         for script in "ls {}", "touch {}/new", "cat {}/{}", "echo >> {}/{}", "flock -n {}/{} true", "unlink {}/{}":

@@ -10,16 +10,16 @@ from collections.abc import Iterator
 from typing import Any
 
 _IS_ROOT = os.geteuid() == 0
-ROOT, ANN, BOB = (0, 4001, 4002) if _IS_ROOT else (os.geteuid(),) * 3  # each has the group of the same number
+ROOT, ANN, BOB = (0, 4001, 4002) if _IS_ROOT else (os.geteuid(),) * 3  # each user's group has the same number
 _PR_SET_DUMPABLE = 4
 _libc = ctypes.CDLL(None)
 
 
 @contextlib.contextmanager
 def acting_as(user: int) -> Iterator[None]:
-    """For the file calls of this thread, and of those that it starts. Programs that it runs are still root's.
+    """Makes this thread, and threads that it starts, access files as `user`. Child programs still run as root.
 
-    The thread keeps some capabilities, so a mount that squashes root answers none of its calls early.
+    The thread keeps some of root's capabilities. So a mount that squashes root runs none of its calls asynchronously.
     """
     if not _IS_ROOT:
         yield
@@ -33,14 +33,14 @@ def acting_as(user: int) -> Iterator[None]:
 
 
 def become(user: int) -> None:
-    """For good, so only in a forked process. It may be unable to import modules afterwards."""
+    """Makes this process `user` for good, so call it only in a forked child. Imports may fail afterwards."""
     if _IS_ROOT:
         os.setgroups([])
         os.setresgid(user, user, user)
         os.setresuid(user, user, user)
-        _libc.prctl(_PR_SET_DUMPABLE, 1, 0, 0, 0)  # as after an exec; else its files in /proc stay root's
+        _libc.prctl(_PR_SET_DUMPABLE, 1, 0, 0, 0)  # otherwise the process's files in /proc stay root's until an exec
 
 
 def run_by(user: int) -> dict[str, Any]:
-    """The arguments that make `subprocess` run a program as this user."""
+    """Returns the keyword arguments that make `subprocess` run a program as this user."""
     return {"user": user, "group": user, "extra_groups": []} if _IS_ROOT else {}

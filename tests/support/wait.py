@@ -10,7 +10,7 @@ def holds_within(seconds: float, condition: Callable[[], object]) -> bool:
         waited = time.monotonic() - begin
         if waited > seconds:
             return False
-        time.sleep(min(0.1 + waited / 8, 1))  # most conditions start a program
+        time.sleep(min(0.1 + waited / 8, 1))  # polls slowly, since most conditions start a program
     return True
 
 

@@ -7,14 +7,14 @@ import sqlite3
 import struct
 from collections.abc import Callable
 
-WRITE_LOCK = 120  # the byte of the `-shm` file (sqlite.org/walformat.html)
+WRITE_LOCK = 120  # the byte of the `-shm` file that a writer locks (sqlite.org/walformat.html)
 FLOCK = struct.Struct("hhqq")
 Fcntl = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_void_p)
-hooks: list[object] = []  # SQLite calls them for as long as the process lives
+hooks: list[object] = []  # keeps the ctypes callbacks alive, since SQLite calls them until the process exits
 
 
 class Vfs(ctypes.Structure):
-    """sqlite3_vfs, as far as xSetSystemCall."""
+    """The beginning of SQLite's struct sqlite3_vfs, up to its member xSetSystemCall."""
 
     _fields_ = (
         ("numbers", ctypes.c_int * 3),
@@ -41,7 +41,7 @@ def before_each_unlock(hook: Callable[[], object]) -> None:
 
 
 def connect(path: os.PathLike[str] | str, synchronous: str = "full", timeout: float = 60) -> sqlite3.Connection:
-    """Each statement is a transaction, unless the caller begins one."""
+    """Opens the database in autocommit mode: each statement is a transaction, unless the caller begins one."""
     db = sqlite3.connect(path, timeout=timeout, isolation_level=None)
     db.execute(f"pragma synchronous = {synchronous}")
     return db

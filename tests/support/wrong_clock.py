@@ -1,6 +1,7 @@
-"""A library that shifts a program's wall clock, and no other.
+"""Builds a library that shifts a program's wall clock, and none of its other clocks.
 
-libfaketime also shifts the timerfd by which Asio runs a timer that is already due, so a server's timers would stall.
+libfaketime won't do: it also shifts the timerfd by which Asio runs a timer that is already due, so a server's timers
+would stall.
 """
 
 import pathlib
@@ -19,6 +20,6 @@ int clock_gettime(clockid_t clock, struct timespec* now) {
 
 
 def build_wrong_clock(library: pathlib.Path, days: int) -> None:
-    """For LD_PRELOAD."""
+    """Compiles, as the file `library`, an LD_PRELOAD library that shifts the wall clock by `days`."""
     command = ["cc", "-shared", "-fPIC", f"-DDAYS={days}", "-x", "c", "-o", str(library), "-"]
     subprocess.run(command, input=SOURCE, text=True, check=True)

@@ -1,4 +1,4 @@
-"""Faults of a client that only this fault has."""
+"""Faults that strike a client. Each starts an extra client as its victim, besides those of the workload."""
 
 import contextlib
 import subprocess
@@ -14,8 +14,9 @@ from history.model import SIZE
 from history.stamps import CELL
 from history.strike import Strike
 
-ROUNDS_AFTERWARDS = 3  # of an evicted client
-# Holds a lock and a file with unsynced bytes, until its input ends.
+ROUNDS_AFTERWARDS = 3  # rounds of changes that an evicted client makes after its network has returned
+# The program of the writer that dead_client kills. It holds a lock and an open file with unsynced bytes until its input
+# ends.
 WRITER = """
 import fcntl, shoal, sys
 config, log, path, offset, size = sys.argv[1:]
@@ -31,7 +32,7 @@ sys.stdin.read()
 
 
 def dead_client(strike: Strike) -> None:
-    """A writer in a process of its own is killed, or its machine loses power."""
+    """Starts a writer in a process of its own, and kills it or cuts its machine's power while its write is unsynced."""
     workload, machine = strike.workload, world.Machine(strike.name)
     idle = [file for file in workload.model.files if file not in workload.claims and file.has_one_name()]
     if not idle:
@@ -48,7 +49,8 @@ def dead_client(strike: Strike) -> None:
     strike.reached(writer.stdout.readline())
     if strike.chance.random() < 0.3:
         verdict.say(f"the writer of {file.path()} loses power")
-        strike.checker.promise.masks_faults = False  # the others wait until its session times out
+        # After a power cut, other clients must wait until the writer's session times out, so their calls may fail.
+        strike.checker.promise.masks_faults = False
         machine.cut_power()
     writer.kill()
     writer.wait()
@@ -57,7 +59,10 @@ def dead_client(strike: Strike) -> None:
 
 
 def _keep_log(strike: Strike, back: threading.Event) -> None:
-    """Keeps the log open, and changes it in bursts. It ignores errors, as many programs do."""
+    """Keeps the shared log file open, and repeats bursts of chmod and an append. Ignores errors, as many programs do.
+
+    Stops ROUNDS_AFTERWARDS rounds after `back` is set.
+    """
     chance, rounds = world.stream(f"logger {strike.fault.number}"), 0
     with contextlib.suppress(OSError), strike.rack.connect(strike.name) as fs:
         with fs.open(LOG, "ab", buffering=0) as log:
@@ -72,7 +77,7 @@ def _keep_log(strike: Strike, back: threading.Event) -> None:
 
 
 def evicted_client(strike: Strike) -> None:
-    """A busy writer is cut off and evicted. Another one appends, and then the first returns."""
+    """Cuts a busy writer off from the servers and evicts it. Another client appends, and then the writer reconnects."""
     rack, machine, back = strike.rack, world.Machine(strike.name), threading.Event()
     servers = [rack.machines[name] for name in rack.metaservers + rack.chunkservers]
     with strike.workload.guest():

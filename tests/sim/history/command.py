@@ -18,8 +18,8 @@ from history.runner import Runner
 from history.upgrade_plans import plan_of_upgrade
 
 DEFAULT_PROGRAMS = launch.SOURCE / "build/bin"
-LONG_RUN = 1000  # seeds, which must reach every kind of fault
-FAIR_RUN = 50  # seeds, which must reach these counts
+LONG_RUN = 1000  # a run of this many seeds fails unless every kind of fault has taken effect
+FAIR_RUN = 50  # a run of this many seeds fails if one of the counters FAIR_COUNTS stays 0
 FAIR_COUNTS = ("feeds/trees compared", "cache of the mount/hits", "cache of the mount/mismatched_blocks")
 
 
@@ -35,7 +35,7 @@ def numbers(text: str) -> list[int]:
 
 
 def matching(names: list[str], patterns: str) -> list[str]:
-    """The patterns are separated by commas. Empty if one of them matches nothing."""
+    """Returns the names that match one of the comma-separated patterns, or [] if some pattern matches none."""
     found = [fnmatch.filter(names, pattern) for pattern in patterns.split(",")]
     return list(dict.fromkeys(itertools.chain(*found))) if all(found) else []
 

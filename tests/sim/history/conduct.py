@@ -1,4 +1,4 @@
-"""Invariants of how Shoal behaves, rather than of the bytes that it returns."""
+"""Checks Shoal's behaviour apart from file contents: error codes, health reports, counters, trash and log volume."""
 
 import contextlib
 import errno
@@ -16,9 +16,11 @@ from history.plan import RETAINED
 from history.rack import Rack
 
 DISCARDED = "/untouched/discarded"
-CLEAN_AFTER = 35  # seconds without a write
-LINES_A_SECOND, LINES_A_FILE = 20, 30  # in the log of one server, or of all clients
-CLIENT_LINE = re.compile(rb"\d:\d\d\.\d{3}Z [WE] ")  # among the scenario's own
+CLEAN_AFTER = 35  # seconds without a write, after which no replica is still flagged as being written
+# The most log lines allowed per simulated second, plus per file. The limit applies to each server, and to all clients
+# together.
+LINES_A_SECOND, LINES_A_FILE = 20, 30
+CLIENT_LINE = re.compile(rb"\d:\d\d\.\d{3}Z [WE] ")  # picks the clients' warnings and errors out of scenario.log
 NEVER = {errno.EAGAIN, errno.EINVAL, errno.EPERM, errno.EDQUOT, errno.EBADF}
 CAUSES = {errno.ENOSPC: FILLING_KINDS, errno.EROFS: {"full-disk", "disk-errors", "restore", "force"}}
 
@@ -34,7 +36,7 @@ def expect_true_causes(warnings: dict[str, list[str]]) -> None:
 
 
 def discard(fs: shoal.FileSystem, rack: Rack) -> None:
-    """Turns the trash on, and puts a file into it."""
+    """Turns the trash on and puts a file into it, so that expect_trash_kept can check that it stays there."""
     fs.set_trash("/", keep=RETAINED if rack.drawn.aged else None)
     with fs.open(DISCARDED, "xb", buffering=0):
         fs.remove(DISCARDED)
@@ -56,7 +58,10 @@ def expect_bounded_logs(checker: Checker) -> None:
 
 
 def expect_true_counts(rack: Rack) -> None:
-    """The counters of `status` agree with a walk through all files, unless that meets some chunks twice or never."""
+    """Checks that the chunk counts of `shoal status` agree with those that `shoal fsck` finds by walking all files.
+
+    Skips the comparison if the counts are incomplete, or if the walk may have counted chunks twice or missed some.
+    """
     seen: list[object] = []
 
     def agree() -> bool:
@@ -73,7 +78,10 @@ def expect_true_counts(rack: Rack) -> None:
 
 
 def expect_damage_noticed(checker: Checker) -> None:
-    """Long after the last write, no crash lets damage pass for a torn write. Ruins all files."""
+    """Checks that damage long after the last write is not mistaken for a torn write and served, even after a crash.
+
+    It kills all chunkservers and damages the first block of their replicas and parts, which ruins the files.
+    """
     rack = checker.rack
     settled = {(piece.chunk, piece.instance, piece.version) for piece in rack.pieces()}
     time.sleep(CLEAN_AFTER)

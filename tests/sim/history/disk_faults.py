@@ -1,4 +1,4 @@
-"""Faults of disks: those that pass, and those that destroy data."""
+"""Disk faults: temporary ones such as errors and hangs, and ones that destroy data."""
 
 import contextlib
 import errno
@@ -48,7 +48,7 @@ def full_disk(strike: Strike) -> None:
 
 
 def filling_disk(strike: Strike) -> None:
-    """Step by step through the reserves."""
+    """Shrinks the disk's free space in steps to 16 MiB, which is below Shoal's reserve. Then restores it."""
     disk, megabytes = strike.disk, (4000, 400, 100, 70, 40, 16)
     strike.reached()
     for free in megabytes:
@@ -58,7 +58,7 @@ def filling_disk(strike: Strike) -> None:
 
 
 def no_overwrites(strike: Strike) -> None:
-    """Other files fill a disk that copies on write, and the operator may try a restart."""
+    """Makes even overwrites fail with ENOSPC, as on a full copy-on-write file system. May also restart the server."""
     disk = strike.disk
     strike.reached()
     with strike.rack.condition(disk.refuse_overwrites, disk.heal):
@@ -74,7 +74,7 @@ def no_descriptors(strike: Strike) -> None:
 
 
 def read_only(strike: Strike) -> None:
-    """The disk is mounted read-only at a start. The operator may drain it, before it is mounted properly."""
+    """Restarts the server with its disk read-only. The operator may drain the disk, and then remounts it writable."""
     rack, disk = strike.rack, strike.disk
     strike.reached()
     with contextlib.ExitStack() as mounted:
@@ -88,7 +88,7 @@ def read_only(strike: Strike) -> None:
 
 
 def hung_disk(strike: Strike) -> None:
-    """Of two disks, the one that stays may have all the data."""
+    """Makes all calls to a disk hang. If the server has two disks, either may hang, even one that holds no data."""
     disk = strike.chance.choice([strike.disk, strike.rack.second_disks.get(strike.name, strike.disk)])
     strike.rack.hung_disks.append(disk)
     _suffer(strike, disk.hang, disk)
@@ -96,7 +96,7 @@ def hung_disk(strike: Strike) -> None:
 
 
 def disk_away(strike: Strike) -> None:
-    """The directory vanishes under the running server and returns. Then the server is restarted, as health advises."""
+    """Unmounts the disk under the running server and mounts it again. Then restarts the server, as `health` advises."""
     strike.reached()
     with strike.rack.unplugged(strike.name):
         strike.wait()
@@ -104,7 +104,7 @@ def disk_away(strike: Strike) -> None:
 
 
 def unmounted(strike: Strike) -> None:
-    """The server starts without its disk."""
+    """Restarts the server with its disk unmounted, and later again with the disk mounted."""
     rack = strike.rack
     strike.reached()
     with contextlib.ExitStack() as away:
@@ -116,7 +116,10 @@ def unmounted(strike: Strike) -> None:
 
 
 def covered_copy(strike: Strike) -> Prepared:
-    """The disk is mounted over the directory from which its data was copied. Later the server starts without it."""
+    """Leaves a copy of the disk's data beneath its mount point, as a move to a new disk does.
+
+    Later the server starts with the disk unmounted, and so finds that outdated copy.
+    """
     rack, path = strike.rack, strike.disk.path
     with rack.stopped(strike.name), rack.unplugged(strike.name):
         subprocess.run(["cp", "-aT", "--sparse=always", strike.disk.contents, path], check=True)
@@ -125,7 +128,7 @@ def covered_copy(strike: Strike) -> Prepared:
 
 
 def _replace_dead_disk(strike: Strike) -> None:
-    """Destroys the disk. When the fault has lasted, the operator puts in an empty one."""
+    """Destroys the server's disk. After the fault's duration, replaces it with an empty one."""
     rack, disk = strike.rack, strike.disk
     if disk in rack.dead_disks:
         return
@@ -139,13 +142,19 @@ def _replace_dead_disk(strike: Strike) -> None:
 
 
 def dead_disk(strike: Strike) -> None:
-    """In half of the cases the server goes down with it, so that nobody reports the loss."""
+    """Destroys and later replaces the disk.
+
+    Half of the time the server is killed first, so that it can't report the loss.
+    """
     with strike.rack.stopped(*strike.chance.choice([[], [strike.name]]), how=signal.SIGKILL):
         _replace_dead_disk(strike)
 
 
 def flipped_bytes(strike: Strike) -> None:
-    """Damages the first or second block of each replica and part, so that damage on several disks often coincides."""
+    """Flips a bit in the first or second block of each replica and part on the disk.
+
+    Using only those two blocks makes it likely that faults on several disks damage the same block of a chunk.
+    """
     block, byte = strike.chance.choice([0, 0, 0, 1]), strike.chance.randrange(BLOCK)
     with strike.checker.harming(strike.name):
         pieces = [piece for piece in pieces_in(strike.name, strike.disk.contents) if block in piece.blocks]
@@ -158,7 +167,7 @@ def flipped_bytes(strike: Strike) -> None:
 
 
 def old_image(strike: Strike) -> Prepared:
-    """The disk goes back to an image that was taken while the server ran. The mistake may be undone later."""
+    """Replaces the disk with an earlier image of it, taken while the server ran. May put the real disk back later."""
     rack, original = strike.rack, strike.disk
     image = rack.image_of(strike.name)
     yield
@@ -179,7 +188,7 @@ def old_image(strike: Strike) -> Prepared:
 
 
 def bad_index(strike: Strike) -> None:
-    """The server starts with an index that is stale, another server's, damaged or gone."""
+    """Restarts the server with an index file that is outdated, another server's, damaged or missing."""
     rack, chance = strike.rack, strike.chance
     strike.reached()
 
@@ -188,7 +197,7 @@ def bad_index(strike: Strike) -> None:
             return (rack.disks[server].contents / "index").read_bytes()
         return b""
 
-    with rack.stopped(strike.name):  # which saves it
+    with rack.stopped(strike.name):  # a clean stop saves the index file
         stale = index_of(strike.name)
     strike.wait()
     with rack.stopped(strike.name, how=chance.choice([signal.SIGTERM, signal.SIGKILL])):
@@ -204,7 +213,7 @@ def bad_index(strike: Strike) -> None:
 
 
 def lost_writes(strike: Strike) -> None:
-    """The disk confirms syncs that it has not done. A power cut then takes all or some of those writes."""
+    """Makes the disk acknowledge syncs without doing them. A power cut then loses all or some of those writes."""
     rack, name, disk = strike.rack, strike.name, strike.disk
     stream = world.stream(f"lost {strike.fault.number} {name}")
     survival = strike.chance.choice([None, stream, MostlyLast(stream.random()), MostlyLast(stream.random())])

@@ -1,4 +1,7 @@
-"""Makes the plan of a seed. The shape, the faults and the calls have separate random streams."""
+"""Draws the plan of a simulated run from a seed: the cluster's shape, the faults and the clients' calls.
+
+Each of these has its own random stream, so that a change in how one is drawn doesn't shift the others' random numbers.
+"""
 
 import random
 from collections.abc import Iterator
@@ -8,9 +11,11 @@ from history.kinds import BRIEF, COMMON_KINDS, KINDS, STORAGE_KINDS
 from history.plan import BACKUP_EVERY, CHUNKSERVER, CLIENT, CLIENTS, INNER, METASERVER, OUTSIDER, TREE, WATCHER
 from history.plan import EVERY_SERVER, RETAINED, Call, Fault, Plan, Shape
 
-FIRST_FAULT = 8  # seconds
-BRIEFLY_KEPT = 6  # seconds; no history makes enough records for the least size of a feed
-PLAIN_CALLS = {"write": 10, "read": 6}  # with their weights
+FIRST_FAULT = 8  # seconds from the start of the calls to the first fault
+# The seconds for which some change feeds keep their records. Expiry is tested by age, because no run makes enough
+# records to fill even the smallest feed.
+BRIEFLY_KEPT = 6
+PLAIN_CALLS = {"write": 10, "read": 6}  # the kinds of call in every plan, with their relative frequencies
 OTHER_CALLS = {
     "append": 3,
     "truncate": 2,
@@ -30,9 +35,10 @@ OTHER_CALLS = {
     "label": 2,
     "unsynced": 1,
 }
-# Without these, so many seconds after its start, a kind of fault would find little to act on.
+# By kind of fault: the calls to add so that the fault has something to act on. Each is a kind of call and its time in
+# seconds after the fault's start (negative: before).
 NEEDED_CALLS = {
-    "lost-writes": [("archive", 0.1)],  # parts are written only once
+    "lost-writes": [("archive", 0.1)],  # erasure-coded parts are written only once, so make new ones now
     "power-cut": [("unsynced", -2.5)],
     "stalled-transfers": [("stream", 0.1)],
 }
@@ -67,10 +73,12 @@ def draw_shape(chance: random.Random) -> Shape:
 
 
 def widened(chance: random.Random, shape: Shape) -> Shape:
-    """Adds what is drawn only for programs of this release."""
+    """Draws more of the cluster's shape: copies, racks, classes and size. Upgrade runs leave this out."""
     copies = 3 if shape.code else chance.choice([1, 2, 2, 3, 3, 3])
     crowd = chance.choice([0] * 19 + [200])
-    if copies < 3 or crowd:  # a writer waits for a copy, and the end for all
+    # Copy at full speed: with fewer than three copies a writer may have to wait for a repair, and with a crowd of extra
+    # files the final check waits for all of their repairs.
+    if copies < 3 or crowd:
         shape.settings[METASERVER]["copy-rate"] = "64MiB/s"
     if chance.random() < 0.02:
         shape = shape._replace(chunkservers=18, two_disks=False)
@@ -79,14 +87,17 @@ def widened(chance: random.Random, shape: Shape) -> Shape:
 
 
 def with_cold_class(chance: random.Random, shape: Shape) -> Shape:
-    """The second class, too, needs three servers for its copies."""
+    """May add a cold storage class to a cluster with classes. That takes six chunkservers, three for each class."""
     if not shape.classes or chance.random() < 0.4:
         return shape
     return shape._replace(chunkservers=max(shape.chunkservers, 6), keep_small=chance.choice(["64KiB", "1MiB"]))
 
 
 def with_retention(chance: random.Random, plan: Plan) -> Plan:
-    """Regular backups, and in some plans short retention times. Both would expire what a `restore` needs."""
+    """Adds regular metadata backups, and in some plans short retention times.
+
+    Plans with a `restore` fault get neither, because both would delete old chunks that the restore needs.
+    """
     if any(fault.kind == "restore" for fault in plan.faults):
         return plan
     settings = plan.shape.settings[METASERVER]
@@ -110,19 +121,22 @@ def _any_fault(chance: random.Random, shape: Shape, at: float, masked: bool) -> 
         for role in kind.roles
         if name != "restore" and (standbys or kind.group != "standbys") and (role in kind.masked or not masked)
     ]
-    choices += [("fault-point", CHUNKSERVER)] * 2 + [("fault-point", METASERVER)] * 5  # there are many points
-    choices += [("force", METASERVER)] * 2 * (standbys and not masked)  # few plans can have it
+    # Give fault points extra weight, since this one kind of fault stands for many points in the source.
+    choices += [("fault-point", CHUNKSERVER)] * 2 + [("fault-point", METASERVER)] * 5
+    # Give `force` extra weight, since only plans with standbys and overlapping faults can have it.
+    choices += [("force", METASERVER)] * 2 * (standbys and not masked)
     weights = {CHUNKSERVER: 3, METASERVER: 6 if standbys else 1, CLIENT: 2, OUTSIDER: 4}
     name, role = chance.choices(choices, [weights.get(role, 8) for _, role in choices])[0]
     machines = {CHUNKSERVER: shape.chunkservers, METASERVER: shape.metaservers, CLIENT: CLIENTS}.get(role, 1)
     targets = {min(chance.randrange(machines), chance.randrange(machines))}
-    if not masked and chance.random() < 0.25 and name != "force":  # which strikes all metaservers anyway
+    # Sometimes strike a second machine too. `force` needs no second target, since it strikes all metaservers.
+    if not masked and chance.random() < 0.25 and name != "force":
         targets.add(chance.randrange(machines))
     return _fault(chance, name, role, sorted(targets), at)._replace(point=draw_point(chance, name, role, shape))
 
 
 def _one_at_a_time(chance: random.Random, shape: Shape) -> Iterator[Fault]:
-    """Stays within the promised redundancy."""
+    """Yields faults that don't overlap and each strike one machine, of kinds that Shoal must hide from clients."""
     at: float = FIRST_FAULT
     while at < 55:
         fault = _any_fault(chance, shape, at, masked=True)
@@ -131,7 +145,10 @@ def _one_at_a_time(chance: random.Random, shape: Shape) -> Iterator[Fault]:
 
 
 def _soon_after(chance: random.Random, fault: Fault) -> float:
-    """Take-overs and recoveries follow the start of a fault, the end of a lease or of the grace period, and its end."""
+    """Returns a time for the next fault, at which a failover or recovery caused by `fault` is likely to be running.
+
+    That is just after `fault` begins, after a lease or the grace period expires, or after `fault` ends.
+    """
     return fault.at + chance.choice([0, 1.5, 5.5, 20, fault.lasts, fault.lasts]) + chance.expovariate(2)
 
 
@@ -145,7 +162,7 @@ def _overlapping(chance: random.Random, shape: Shape) -> Iterator[Fault]:
 
 
 def _on_all_holders(chance: random.Random, _: Shape) -> Iterator[Fault]:
-    """Strikes three holders of the focus file, which is one more than it is promised to survive."""
+    """Yields faults on three servers that hold the same chunk, which is one more than Shoal promises to survive."""
     at: float = FIRST_FAULT
     kinds = chance.sample(STORAGE_KINDS, 3)
     for targets in chance.choice([[[0], [1, 2]], [[0, 1], [2]], [[0], [1], [2]]]):
@@ -155,7 +172,7 @@ def _on_all_holders(chance: random.Random, _: Shape) -> Iterator[Fault]:
 
 
 def _everywhere(chance: random.Random, shape: Shape) -> Iterator[Fault]:
-    """Strikes all chunkservers at once, and then perhaps most of them with something else."""
+    """Yields a fault on all chunkservers at once. Half of the time, a kill or outage of all but one of them follows."""
     kind, everybody = chance.choice(COMMON_KINDS + ("power-cut",) * 2), list(range(shape.chunkservers))
     fault = _fault(chance, kind, EVERY_SERVER if kind == "power-cut" else CHUNKSERVER, everybody, FIRST_FAULT)
     yield fault
@@ -174,11 +191,15 @@ def draw_faults(chance: random.Random, shape: Shape) -> list[Fault]:
 
 
 def draw_calls(chance: random.Random, faults: list[Fault], weights: dict[str, int], quiet: bool) -> list[Call]:
-    """With `quiet`, files are only read from the first fault on, so that absent copies stay current."""
+    """Draws the clients' calls, whose kinds have the relative frequencies `weights`.
+
+    With `quiet`, only reads are drawn from 2 s before the first fault on, so that absent replicas stay up to date.
+    """
     end = max(fault.at + fault.lasts for fault in faults) + 3
     times = [chance.uniform(0, FIRST_FAULT - 2) for _ in range(10)]
     times += [chance.uniform(FIRST_FAULT, end) for _ in range(int(end / (6 if quiet else 1.5)))]
-    times += [fault.at - chance.expovariate(500) for fault in faults for _ in range(2)]  # under way when it strikes
+    # Start two calls just before each fault, so that they are in progress when it strikes.
+    times += [fault.at - chance.expovariate(500) for fault in faults for _ in range(2)]
     calls = []
     for number, at in enumerate(sorted(times), 1):
         kind = "read" if quiet and at > FIRST_FAULT - 2 else chance.choices(list(weights), list(weights.values()))[0]
@@ -191,7 +212,7 @@ def draw_calls(chance: random.Random, faults: list[Fault], weights: dict[str, in
 
 
 def _adding(plan: Plan, calls: list[tuple[float, str, int]], chance: random.Random) -> Plan:
-    """Each call is a time, a kind and a client."""
+    """Returns the plan with `calls` added. Each is given as (time, kind, client), and gets a random file."""
     numbered = enumerate(sorted(calls), len(plan.calls) + 1)
     more = [Call(number, kind, client, chance.randrange(1000), round(at, 4)) for number, (at, kind, client) in numbered]
     return plan._replace(calls=plan.calls + more)
@@ -204,7 +225,8 @@ def with_feeds(chance: random.Random, plan: Plan) -> Plan:
     times = [chance.uniform(0, FIRST_FAULT) for _ in range(2)] + [chance.uniform(0, end) for _ in range(3)]
     calls = [(chance.uniform(0, end), "follow", WATCHER) for _ in range(3)]
     for fault in plan.faults:
-        if fault.role != CHUNKSERVER:  # changes that are not durable yet, and a reader that waits for them
+        if fault.role != CHUNKSERVER:
+            # Just before the fault, make changes that won't be durable yet, while a feed reader is waiting for changes.
             times.append(fault.at - chance.expovariate(50))
             calls.append((fault.at - chance.uniform(0, 0.3), "await-changes", WATCHER))
     for at in times:
@@ -225,14 +247,20 @@ def with_caches(chance: random.Random, plan: Plan) -> Plan:
 
 
 def with_distance(chance: random.Random, plan: Plan) -> Plan:
-    """Series of synced files and appends, which are under way when the faults strike."""
+    """Moves the clients far from the metaservers, and adds calls that are in progress when each fault strikes.
+
+    Those calls sync one new file after another, or one append after another.
+    """
     times = [fault.at - chance.uniform(0.02, 0.1) for fault in plan.faults] + [chance.uniform(0, FIRST_FAULT)]
     calls = [(at, chance.choice(["series", "series", "journal"]), chance.randrange(CLIENTS)) for at in times]
     return _adding(plan._replace(shape=plan.shape._replace(distant=True)), calls, chance)
 
 
 def with_owners(chance: random.Random, plan: Plan) -> Plan:
-    """Users who write at once from several clients, and first counts that are under way when the faults strike."""
+    """Adds per-user quotas, with users who write from several clients at once.
+
+    Also starts counts of a directory's usage by owner, timed so that some are in progress when a fault strikes.
+    """
     end = max(call.at for call in plan.calls)
     calls = [(chance.uniform(0, end), "chown") for _ in range(6)] + [(chance.uniform(0, end), "count-owners")]
     for at in [chance.uniform(0, FIRST_FAULT), *(fault.at - chance.expovariate(100) for fault in plan.faults)]:
@@ -243,7 +271,7 @@ def with_owners(chance: random.Random, plan: Plan) -> Plan:
 
 
 def with_cluster_backups(chance: random.Random, plan: Plan) -> Plan:
-    """Frequent ones, from which a `restore` may come, also where there are standbys."""
+    """Turns on frequent metadata backups to the chunkservers. With standbys, may also add a restore from them."""
     plan.shape.environment[BACKUP_EVERY] = chance.choice(["5s", "20s"])
     if plan.shape.metaservers == 1 or any(fault.kind == "force" for fault in plan.faults) or chance.random() < 0.5:
         return plan
@@ -256,7 +284,7 @@ def plan_of_seed(seed: int) -> Plan:
     shape = with_cold_class(random.Random(f"{seed} cold class"), shape)
     faults = draw_faults(random.Random(f"{seed} faults"), shape)
     chance = random.Random(f"{seed} calls")
-    # Each seed leaves some kinds out, since one kind can hide the bugs of another.
+    # Each seed leaves out some kinds of call, since one kind can hide the bugs that another would find.
     weights = PLAIN_CALLS | {kind: weight for kind, weight in OTHER_CALLS.items() if chance.random() < 0.6}
     quiet = all(fault.kind in (*STORAGE_KINDS, "restore") for fault in faults) and chance.random() < 0.5
     plan = Plan(seed, shape, faults, draw_calls(chance, faults, weights, quiet))

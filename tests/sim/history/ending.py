@@ -1,4 +1,4 @@
-"""After the faults: follows the advice of `shoal health`, and checks the data and what Shoal says about it."""
+"""The end of a simulated run: follows the advice of `shoal health`, then checks the data and Shoal's reports on it."""
 
 import shutil
 import signal
@@ -13,8 +13,8 @@ from history.plan import RETAINED
 from history.rack import Rack
 from history.workload import Workload
 
-HEALS_WITHIN = 300  # seconds
-PATIENCE = 20  # seconds, before the operator gives anything up
+HEALS_WITHIN = 300  # seconds; a warning that lasts longer after the faults have ended is a finding
+PATIENCE = 20  # seconds to wait for warnings to clear, before accepting old copies or a loss
 SIGNS_OF_LOSS = {"CHUNKS_LOST", "CHUNKS_UNAVAILABLE"}
 NEED_A_RESTART = {"READ_ONLY", "METADATA_DAMAGED"}
 
@@ -24,12 +24,12 @@ def _warnings(rack: Rack) -> dict[str, list[str]]:
     if "checks" not in health:
         return {"no answer": [str(health)]}
     warnings = {check["code"]: check["found"] for check in health["checks"] if check["severity"] != "info"}
-    warnings.pop("TRASH_PURGED", None)  # it stays for an hour; see expect_trash_kept
+    warnings.pop("TRASH_PURGED", None)  # this warning stays for an hour; expect_trash_kept checks the trash instead
     return warnings
 
 
 def follow_advice(rack: Rack) -> dict[str, list[str]]:
-    """Returns the warnings that it has acted on."""
+    """Does what `shoal health` advises, as an operator would. Returns the warnings that it found, by code."""
     warnings = _warnings(rack)
     verdict.say(f"health: {warnings or 'all is well'}")
     if not warnings:
@@ -43,11 +43,12 @@ def follow_advice(rack: Rack) -> dict[str, list[str]]:
     servers = rack.ask("servers").get("servers", [])
     running = ("live", "suspect") if "RESTORING" in warnings else ("live",)
     machines = {rack.machines[name].address: name for name in rack.chunkservers}
-    for server in servers:  # it may have been renamed
+    for server in servers:  # identify servers by address, since a fault may have renamed one
         server["name"] = machines.get(server["address"].partition(":")[0], server["name"])
     live = {server["name"] for server in servers if server["state"] in running}
     for server in servers:
-        if server["state"] not in running and server["name"] in live:  # it has joined anew, with an empty disk
+        if server["state"] not in running and server["name"] in live:
+            # This machine has rejoined as a new server with an empty disk, so remove its old identity.
             if not rack.operate("remove", str(server["id"])):
                 rack.operate("remove", str(server["id"]), "--force")
         elif server["draining"] or "DRAIN_STUCK" in warnings:
@@ -58,17 +59,19 @@ def follow_advice(rack: Rack) -> dict[str, list[str]]:
 
 
 def _settle(checker: Checker) -> bool:
-    """Waits until all is well, which gives True, or until only losses are reported."""
+    """Follows the advice of `shoal health` until all is well (returns True), or only data loss is reported (False)."""
     begin, pause, before, struck = world.now(), 2.0, None, checker.promise.struck
     while warnings := follow_advice(checker.rack):
         if not any(KINDS[kind].group == "disk" for kind in struck) and not struck & HARMFUL_KINDS:
             verdict.expect(not warnings.keys() & NEED_A_RESTART, "needless act", str(warnings))
         only_losses = warnings.keys() & SIGNS_OF_LOSS and warnings.keys() <= SIGNS_OF_LOSS | {"CHUNKS_SHORT"}
         if warnings == before and world.now() > begin + PATIENCE:
-            # After old images, the only copies may have lower versions. Shoal can't know whether those lack writes.
+            # After a disk was replaced by an old image, a chunk may have only replicas of a lower version. Shoal can't
+            # know whether those lack writes, so the operator must accept them before the loss counts as final.
             if only_losses and (checker.accepted_old or "old-image" not in struck):
                 return False
-            if only_losses or "OLD_COPY_WAITS" in warnings:  # all disks are back or replaced
+            if only_losses or "OLD_COPY_WAITS" in warnings:
+                # All disks are back or replaced, so no better copy can turn up: accept the old ones.
                 verdict.expect(struck & HARMFUL_KINDS, "needless act", f"no disk was harmed, but: {warnings}")
                 checker.accepted_old = True
                 checker.rack.operate("scrub", "--accept-old", "--wait", "10s")
@@ -103,7 +106,10 @@ def _cut_all_power(rack: Rack) -> None:
 
 
 def _prove_health(checker: Checker) -> None:
-    """All is said to be well, so the files must survive what is promised."""
+    """Checks Shoal's claim that all is well, by reading all files after a fault that it must then survive.
+
+    That is a restart, a power cut, or the loss of some servers. Some runs check instead that damage is detected.
+    """
     rack, chance = checker.rack, world.stream("ending")
     verdict.expect(holds_within(30, lambda: rack.operate("fsck")), "failed fsck", "although all is said to be well")
     if chance.random() < 0.12:
@@ -113,7 +119,8 @@ def _prove_health(checker: Checker) -> None:
         chance.choice([_restart_everything, _cut_all_power])(rack)
         victims = []
     else:
-        victims = chance.sample(rack.chunkservers, rack.drawn.copies - 1)  # the codes survive two, too
+        # Kill one chunkserver fewer than there are copies. That is at most two, which the erasure codes survive too.
+        victims = chance.sample(rack.chunkservers, rack.drawn.copies - 1)
         if rack.etcds:
             whole = holds_within(60, lambda: not _warnings(rack) and rack.is_in_sync())
             verdict.expect(whole, "lasting warning", "a standby stays behind, or a warning has returned")
@@ -135,14 +142,14 @@ def _end(rack: Rack, outcome: str) -> None:
 
 
 def judge(workload: Workload) -> None:
-    """Ends the history."""
+    """Runs the final checks after all faults, and ends the simulated run with its verdict. Does not return."""
     checker, rack = workload.checker, workload.rack
     if rack.drawn.aged:
         time.sleep(2.5 * RETAINED)
     well = _settle(checker)
     if "lost-writes" in checker.promise.struck:
         checker.read_unscrubbed()
-    if not rack.operate("scrub", "--wait", "10s"):  # finds latent damage
+    if not rack.operate("scrub", "--wait", "10s"):  # fails if it finds damage that no read has noticed yet
         well = _settle(checker)
     lost = checker.read_everything("lost data")
     workload.judge_feeds()

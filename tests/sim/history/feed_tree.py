@@ -1,4 +1,7 @@
-"""A tree that is kept up from the records of a change feed. client/include/shoal/changes.h says what they mean."""
+"""A copy of a directory tree that is kept up to date from the records of a change feed.
+
+client/include/shoal/changes.h says what the records mean.
+"""
 
 import dataclasses
 from collections.abc import Iterator
@@ -10,7 +13,7 @@ BY_INODE = ("modified", "closed", "attributes")  # kinds of record that change n
 
 class Record(NamedTuple):
     kind: str
-    path: str  # ".": the top
+    path: str  # relative to the followed directory; "." is that directory itself
     type: str
     inode: int
     old_path: str = ""
@@ -18,14 +21,14 @@ class Record(NamedTuple):
 
 
 class Misfit(Exception):
-    """A record does not apply to the tree."""
+    """A change record contradicts the tree, for example by creating a name that exists."""
 
 
 @dataclasses.dataclass
 class Node:
     type: str
     inode: int
-    names: dict[str, "Node"] | None = None  # of a directory; None: it has to be scanned
+    names: dict[str, "Node"] | None = None  # a directory's entries; None until the directory has been scanned
 
     def walk(self, path: str = "") -> Iterator[tuple[str, "Node"]]:
         yield path, self
@@ -37,12 +40,13 @@ class Node:
 
 
 class FeedTree:
-    """Records of what lies below a directory that has not been scanned yet are passed over."""
+    """The tree as a feed's reader knows it. Changes below a directory that has not been scanned yet are ignored."""
 
     def __init__(self) -> None:
         self.top = Node(DIRECTORY, 0)
-        self.writers: set[tuple[int, str]] = set()  # the inode and host of each `modified` that awaits its `closed`
-        self.contents: dict[int, object] = {}  # by inode: what the reader has seen since its last record
+        # The (inode, host) of each `modified` record for which no `closed` record has arrived yet.
+        self.writers: set[tuple[int, str]] = set()
+        self.contents: dict[int, object] = {}  # by inode: the content that was read after the file's last record
 
     def unscanned(self) -> list[tuple[str, Node]]:
         return [(path, node) for path, node in self.top.walk() if node.type == DIRECTORY and node.names is None]

@@ -1,4 +1,4 @@
-"""Follows the change feeds of a history, as a program that keeps a copy of a directory would, and judges them."""
+"""Follows the change feeds of a simulated run, as a program that mirrors a directory would, and checks them."""
 
 import contextlib
 import errno
@@ -18,12 +18,12 @@ from history.feed_tree import BY_INODE, DIRECTORY, FILE, FeedTree, Misfit, Node,
 from history.kinds import KINDS
 from history.plan import CHUNKSERVER, EVERY_SERVER, INNER, Plan
 
-LOOKED_AT = 128 << 10  # bytes at the beginning of a file
-CLOSED_WITHIN = 300  # seconds, in which the sessions of dead writers end
+LOOKED_AT = 128 << 10  # bytes at the start of each file that are compared to detect a change
+CLOSED_WITHIN = 300  # seconds to wait for `closed` records; a dead writer's session ends within this time
 GONE = (errno.ENOENT, errno.ENOTDIR, errno.EISDIR, errno.ESTALE, errno.ELOOP)
 TYPES = {stat.S_IFREG: FILE, stat.S_IFDIR: DIRECTORY, stat.S_IFLNK: "symlink"}
-LONGEST_JUMP = 2 * 3600  # seconds, of a wrong clock
-TAKE_RECORDS_BACK = ("restore", "force")  # kinds of fault
+LONGEST_JUMP = 2 * 3600  # seconds: the wrong-clock fault can move a clock by up to an hour, in either direction
+TAKE_RECORDS_BACK = ("restore", "force")  # the kinds of fault that can lose feed records, and so excuse a gap
 
 
 def _scan(fs: shoal.FileSystem, path: str) -> dict[str, Node]:
@@ -35,7 +35,7 @@ def _scan(fs: shoal.FileSystem, path: str) -> dict[str, Node]:
 
 
 def _content(fs: shoal.FileSystem, path: str) -> tuple[int, int, int]:
-    """The inode, its size, and a hash of its beginning."""
+    """Returns the file's inode number, its size, and a hash of its first LOOKED_AT bytes."""
     with fs.open(path, "rb", buffering=0) as opened:
         buffer = bytearray(min(opened.size, LOOKED_AT))
         opened.pread_into(buffer, 0)
@@ -48,9 +48,9 @@ def _record(event: shoal.ChangeEvent) -> Record:
 
 
 class Delivered(NamedTuple):
-    before: str  # the cursor
+    before: str  # the feed's cursor just before this event
     event: shoal.ChangeEvent
-    any_name: bool  # it tells of a file that may have several names in one directory
+    any_name: bool  # the file may have several names, so a reread may report another one in the same directory
 
     def equals(self, again: shoal.ChangeEvent) -> bool:
         if self.any_name and os.path.dirname(again.path or "") == os.path.dirname(self.event.path or ""):
@@ -59,17 +59,20 @@ class Delivered(NamedTuple):
 
 
 class Follower:
-    """Of one path. Only its cursor leads from one call to the next. Calls raise OSError if Shoal does."""
+    """Follows the change feed of one path. It reopens the feed from a saved cursor each time.
+
+    Its methods raise OSError if a call to Shoal fails.
+    """
 
     def __init__(self, path: str, plan: Plan, checker: Checker) -> None:
         self._path, self._plan, self._checker = path, plan, checker
         self._top = path.rstrip("/")
         self._keep = plan.shape.feeds[max(top for top in plan.shape.feeds if path.startswith(top))] or math.inf
-        self._complete_at = 0.0  # the records behind the cursor are younger
+        self._complete_at = 0.0  # a time by which the feed had been read to its end; unread records are newer
         self._tree = FeedTree()
         self._cursor: str | None = None
-        self._delivered: list[Delivered] = []  # since the last gap
-        self._gaps = self._setbacks = 0  # the latter are the gaps that no expiry explains
+        self._delivered: list[Delivered] = []  # the events received since the last gap in the feed
+        self._gaps = self._setbacks = 0  # counts all gaps, and the gaps that expired records can't explain
 
     def _note_gap(self, error: OSError) -> None:
         verdict.say(f"{self._path} has a gap: {error}")
@@ -97,7 +100,7 @@ class Follower:
             verdict.end("wrong record", f"in {self._path}, {record}: {misfit}")
 
     def catch_up(self, fs: shoal.FileSystem, wait: float = 0) -> bool:
-        """Says whether nothing has changed since the last time."""
+        """Reads and applies all new records of the feed. Returns True if there was no new record and no gap."""
         before, begin = (self._gaps, len(self._delivered)), world.now()
         try:
             with fs.follow_changes(self._path, cursor=self._cursor, timeout=wait) as feed:
@@ -120,9 +123,10 @@ class Follower:
                 yield path, node.inode
 
     def look(self, fs: shoal.FileSystem, with_contents: bool = True) -> None:
-        """After catch_up: scans and reads what the records have left unknown.
+        """Scans the directories and reads the files that the records have left unknown. Call catch_up first.
 
-        What it sees belongs to the cursor only if no record follows, and no metaserver can have lost one meanwhile.
+        What it finds matches the feed's cursor only if no new record has appeared meanwhile, and no metaserver has
+        restarted, which could have lost one. Otherwise it is discarded.
         """
         unscanned, unseen = self._tree.unscanned(), list(self._unseen()) if with_contents else []
         if not unscanned and not unseen:
@@ -134,7 +138,7 @@ class Follower:
             if error.errno in GONE:
                 return
             raise
-        with contextlib.suppress(OSError):  # other checks say whether files must be readable
+        with contextlib.suppress(OSError):  # unreadable files are the business of other checks
             for path, inode in unseen:
                 contents[inode] = _content(fs, path)
         if self.catch_up(fs) and running == self._metaservers():
@@ -143,7 +147,10 @@ class Follower:
                 node.names = names
 
     def read_again(self, fs: shoal.FileSystem, chance: random.Random | None = None) -> None:
-        """From some earlier cursor, or else from the first."""
+        """Checks that rereading the feed gives the same records.
+
+        With `chance`, rereads up to 20 from a random cursor. Otherwise rereads all since the last gap.
+        """
         if not self._delivered:
             return
         delivered, gaps = self._delivered[chance.randrange(len(self._delivered)) if chance else 0 :], self._gaps
@@ -160,7 +167,7 @@ class Follower:
             verdict.expect(caused, "needless gap", f"{self._path}, read again: {error}")
 
     def _keeps_contents(self) -> bool:
-        """False if bytes can have changed without any client's doing."""
+        """Returns False if a chunkserver's fault may have changed file contents, which the feed would not report."""
         faults = [fault for fault in self._plan.faults if fault.role in (CHUNKSERVER, EVERY_SERVER)]
         return not self._checker.census.destroyed and not any(KINDS[fault.kind].loses_unsynced for fault in faults)
 
@@ -171,7 +178,7 @@ class Follower:
             self.read_again(fs, chance)
 
     def judge(self, fs: shoal.FileSystem) -> None:
-        """When all clients have gone."""
+        """Checks that the tree built from the feed matches the real one. Call this after all writers have gone."""
 
         def is_settled() -> bool:
             self.catch_up(fs)
@@ -187,7 +194,8 @@ class Follower:
                     verdict.count("feeds", "contents compared")
                     if seen != (now := _content(fs, path)):
                         differences[node.inode] = f"{path} has changed from {seen} to {now}"
-        if not self.catch_up(fs):  # a failed call, or a dead writer's end, has come late
+        if not self.catch_up(fs):
+            # A record has arrived late, from a failed call or the end of a dead writer's session. So compare again.
             return self.judge(fs)
         kept, there = self._tree.top.listing(), real.listing()
         verdict.expect(kept == there, "missing record", f"{self._path} has {there - kept} instead of {kept - there}")
@@ -199,7 +207,7 @@ class Follower:
 
 
 def turn_on(fs: shoal.FileSystem, plan: Plan, checker: Checker) -> list[Follower]:
-    """INNER is followed also if it has no feed of its own."""
+    """Turns on the plan's change feeds, and returns a Follower for each. INNER gets one even without its own feed."""
     for directory, keep in plan.shape.feeds.items():
         fs.set_change_feed(directory, keep=keep or None)
     followers = [Follower(path, plan, checker) for path in sorted({*plan.shape.feeds, INNER})]

@@ -1,4 +1,4 @@
-"""The calls that read and change single files. Each raises OSError if Shoal does."""
+"""The workload's calls that read and change single files. Each raises OSError if a call to Shoal fails."""
 
 import contextlib
 import ctypes
@@ -17,20 +17,20 @@ from history.model import ABSENT, ANYWHERE, NAME, SIZE, File, Model, Values, onl
 from history.stamps import CELL, ZEROS
 
 SCRATCH = "/scratch"  # has no trash
-COLD = range(528)  # the cells of a file that is just large enough to be coded
+COLD = range(528)  # the 2 KiB cells of a file just over 1 MiB, the least that is erasure-coded
 UNSYNCED = range(150)
 STREAMED = 3 << 20  # bytes
 PUNCH_HOLE = 3  # FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE
 ACCESS_ACL, DEFAULT_ACL = "system.posix_acl_access", "system.posix_acl_default"
-LABELLED = 3  # files whose attributes are followed
+LABELLED = 3  # how many files `label` keeps checking the extended attributes of
 
 
 class Busy(Exception):
-    """The call is left out, as another one uses what it needs."""
+    """Raised to skip a call of the workload that can't run now, usually because another call is using its file."""
 
 
 class Turn(NamedTuple):
-    """What one call works with."""
+    """What one call of the workload works with: its client, its file, its random numbers and the checker."""
 
     fs: shoal.FileSystem
     file: File
@@ -82,7 +82,7 @@ def read(turn: Turn) -> None:
 
 
 def write(turn: Turn) -> None:
-    """Overwrites or extends. Some calls pause, so that faults meet open files with unsynced data."""
+    """Overwrites or extends the file. Some calls pause halfway, so that faults strike open files with unsynced data."""
     file, chance = turn.file, turn.chance
     first = chance.randrange(len(file.cells))
     cells = file.cells[first : first + chance.randint(1, 6)]
@@ -104,7 +104,7 @@ def write(turn: Turn) -> None:
 
 
 def unsynced(turn: Turn) -> None:
-    """Makes a file that nobody syncs."""
+    """Writes a new file and never syncs it, so that a fault may lose any part of it."""
     file = File(SCRATCH, f"unsynced-{turn.number}", UNSYNCED)
     new = stamped(turn.model, file.cells) | {SIZE: frozenset(range(len(UNSYNCED) + 1)), NAME: only(ABSENT)}
     turn.model.bystanders.append(file)
@@ -124,7 +124,7 @@ def series(turn: Turn) -> None:
 
 
 def journal(turn: Turn) -> None:
-    """Syncs each append to a file that has outgrown its pack."""
+    """Appends to a new file, and syncs after each append. The file starts too large to be stored in a pack."""
     file = File(SCRATCH, f"journal-{turn.number}", range(60))
     create(turn.fs, turn.model, file, file.cells[:40])
     turn.model.bystanders.append(file)
@@ -144,7 +144,7 @@ def stream(turn: Turn) -> None:
 
 
 def append_to(log: shoal.RawFile, model: Model, chance: random.Random) -> None:
-    """As a record, or with a write that may be buffered."""
+    """Appends a unique record to the log and syncs it, with either an atomic append or a write that may be buffered."""
     stamp, offset = model.new_stamp(), ANYWHERE
     model.records[stamp] = None
     if chance.random() < 0.5:
@@ -162,7 +162,7 @@ def append(turn: Turn) -> None:
 
 
 def lock(turn: Turn) -> None:
-    """No two clients have the lock, unless one may have lost it."""
+    """Holds an exclusive lock for up to 2 s. No other client may have it, unless a fault may have cost one its lock."""
     with turn.fs.open(LOG, "rb", buffering=0) as log:
         log.flock(fcntl.LOCK_EX)
         try:
@@ -184,7 +184,7 @@ def truncate(turn: Turn) -> None:
 
 
 def _fallocate(handle: object, mode: int, offset: int, size: int) -> None:
-    """The Python binding lacks it."""
+    """Calls shoal_fallocate in the C library, since the Python binding has no such method."""
     library = ctypes.CDLL(os.environ["SHOAL_LIBRARY"], use_errno=True)
     library.shoal_fallocate.argtypes = [ctypes.c_void_p, ctypes.c_int, ctypes.c_int64, ctypes.c_int64]
     if library.shoal_fallocate(handle, mode, offset, size) < 0:
@@ -221,7 +221,7 @@ def replace(turn: Turn) -> None:
 
 
 def scratch(turn: Turn) -> None:
-    """Makes a small file, lets it outgrow its pack and its chunk, and deletes it."""
+    """Makes a small file, extends it to four chunks, checks it and deletes it. That also moves it out of its pack."""
     spread = [chunk * stamps.CELLS_PER_CHUNK for chunk in range(1, 4)]
     file = File(SCRATCH, f"scratch-{turn.number}", [*range(8), *spread])
     create(turn.fs, turn.model, file, file.cells[:1])
@@ -246,7 +246,7 @@ def label(turn: Turn) -> None:
     top = f"{SCRATCH}/label-{turn.number}"
     with turn.claim(ACCESS_ACL):
         for path in list(labels):
-            expected = labels.pop(path)  # not known after a failure
+            expected = labels.pop(path)  # if a call below fails, the attributes are unknown, so the path stays out
             found = {name: fs.getxattr(path, name) for name in fs.listxattr(path)}
             right = found == expected or not turn.checker.promise.masks_faults
             verdict.expect(right, "wrong attributes", f"{path} has {found}, not {expected}")
@@ -265,7 +265,7 @@ def label(turn: Turn) -> None:
 
 
 def archive(turn: Turn) -> None:
-    """Makes a file, and has it coded at once."""
+    """Makes a file, and has it erasure-coded at once. Skipped if the cluster has no erasure code."""
     if not any(file.directory == "/cold" for file in turn.model.files):
         raise Busy
     file = File("/cold", f"archive-{turn.number}", COLD)

@@ -1,4 +1,7 @@
-"""How operators change the set of servers and disks, and their mistakes at that. Each is undone."""
+"""Operators' changes to the set of servers and disks, and their mistakes in that, injected as faults.
+
+Each leaves the cluster with at least as many working servers and disks as before.
+"""
 
 import contextlib
 
@@ -23,7 +26,10 @@ def _is_drained(strike: Strike, target: str) -> bool:
 
 
 def _destroy(strike: Strike, whole_server: bool) -> None:
-    """Takes Shoal at its word, and then puts in empty disks."""
+    """Destroys a disk or server that `shoal drain` has called empty, and checks that no file has lost data by that.
+
+    Then puts in empty disks.
+    """
     rack, name, checker = strike.rack, strike.name, strike.checker
     before, second = set(checker.census.destroyed), rack.second_disks.get(name) if whole_server else None
     with checker.harming(name):
@@ -31,7 +37,8 @@ def _destroy(strike: Strike, whole_server: bool) -> None:
             rack.dead_disks.append(disk)
             disk.fail(world.Calls.ALL)
     gone = checker.census.destroyed - before
-    for piece in rack.pieces() if gone else []:  # a copy on write has the stamps of a chunk that is deleted
+    for piece in rack.pieces() if gone else []:
+        # Data isn't lost if another chunk still has it, as the copy-on-write successor of a deleted chunk does.
         gone = gone.difference(*content_of(piece).values())
     lost = [one.path() for one in checker.model.all_files() if any(one.values[cell] <= gone for cell in one.cells)]
     verdict.expect(not lost or checker.promise.struck & HARMFUL_KINDS, "not empty", f"{name} had the last of {lost[:5]}")
@@ -53,7 +60,7 @@ def disk_drain(strike: Strike) -> None:
 
 
 def removal(strike: Strike) -> None:
-    """The machine then joins as a new server."""
+    """Drains a chunkserver and removes it. Its machine then joins as a new server, with empty disks."""
     if _is_drained(strike, strike.name):
         _destroy(strike, whole_server=True)
     else:
@@ -80,7 +87,7 @@ def renamed(strike: Strike) -> None:
 
 
 def _tell_members(rack: Rack, name: str) -> bool:
-    """Gives them the address at which that metaserver listens by now."""
+    """Tells the other metaservers the address at which metaserver `name` now listens. Returns whether that worked."""
     return rack.operate("meta", "standby", "readdress", rack.own_settings[name].get("listen", rack.address(name)))
 
 
@@ -97,7 +104,7 @@ def readdressed(strike: Strike) -> None:
 
 
 def cloned(strike: Strike) -> None:
-    """A copy of the machine runs beside it for a moment."""
+    """Briefly runs a second instance of the server on another machine, from a copy of its disk."""
     rack = strike.rack
     clone = rack.start_clone(strike.name, f"clone-{strike.fault.number}-of-{strike.name}", rack.image_of(strike.name))
     strike.reached()

@@ -17,7 +17,7 @@ from history.stamps import CELLS_PER_CHUNK
 from history.strike import Prepared, Strike
 from history.workload import Workload
 
-LOOK_AHEAD = 1  # seconds before a fault at which the cluster is asked for its state
+LOOK_AHEAD = 1  # seconds before a fault at which the cluster is asked for its primary and its health
 
 
 def _function(kind: str) -> Callable[[Strike], Prepared | None]:
@@ -28,7 +28,7 @@ def _function(kind: str) -> Callable[[Strike], Prepared | None]:
 
 
 def _pieces_of(file: File, pieces: list[Piece]) -> list[Piece]:
-    """Those of the newest version of a file with one chunk."""
+    """Returns the replicas or parts, in their newest version, of the only chunk of `file`."""
     chunk = next(one.chunk for one in pieces if file.values[0] <= content_of(one).get(0, frozenset()))
     newest = max(one.version for one in pieces if one.chunk == chunk)
     return [one for one in pieces if (one.chunk, one.version) == (chunk, newest)]
@@ -48,7 +48,7 @@ class Injector:
             rack.prefer_disk_of(piece)
 
     def run(self, faults: list[Fault], origin: float) -> None:
-        """Returns when all have passed."""
+        """Injects each fault at its time after `origin`, and returns when all have ended."""
         for thread in [verdict.start_thread(functools.partial(self._inject, fault, origin)) for fault in faults]:
             thread.join()
 
@@ -75,7 +75,8 @@ class Injector:
         prepares = inspect.isgeneratorfunction(function)
         verdict.sleep_until(origin + (fault.prepared_at if prepares else fault.at - LOOK_AHEAD))
         names = self._targets(fault)
-        if fault.kind == "covered-copy":  # its preparation restarts them
+        if fault.kind == "covered-copy":
+            # Preparing this fault restarts its servers, so it counts as active from now on.
             self.promise.begin(fault, names, world.now())
         steps: list[Callable[[], object]] = []
         for name in names:

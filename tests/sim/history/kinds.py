@@ -1,23 +1,28 @@
-"""The kinds of fault, and what Shoal promises under each. A function of the same name injects it."""
+"""The kinds of fault, and what Shoal promises under each.
+
+The function of the same name, with underscores for hyphens, in one of the *_faults.py modules injects a kind.
+"""
 
 from typing import NamedTuple
 
 from history.plan import CHUNKSERVER, CLIENT, EVERY_SERVER, METASERVER, OUTSIDER
 
-BRIEF, LONG = 10, 40  # seconds: within the shortest grace period that is drawn, and well beyond it
+# Durations of faults in seconds: BRIEF is shorter than the shortest grace period in any plan (15 s, after which an
+# absent chunkserver's replicas are replaced), and LONG is well beyond it.
+BRIEF, LONG = 10, 40
 SERVERS = (CHUNKSERVER, METASERVER)
 ANYBODY = (*SERVERS, CLIENT)
 
 
 class Kind(NamedTuple):
     group: str
-    lasts: float  # in a pair; the random run also draws shorter times
-    roles: tuple[str, ...] = (CHUNKSERVER,)  # whom it can strike
-    masked: tuple[str, ...] = (CHUNKSERVER,)  # on one machine of these roles, it makes no call fail
-    disables: bool = False  # a chunkserver serves no reads meanwhile
-    reported: bool = False  # on a chunkserver, `shoal health` must notice it
+    lasts: float  # seconds, when run as a pair of faults; the random run also draws shorter times
+    roles: tuple[str, ...] = (CHUNKSERVER,)  # the kinds of machine that it can strike
+    masked: tuple[str, ...] = (CHUNKSERVER,)  # no call may fail if it strikes just one machine of these roles
+    disables: bool = False  # a struck chunkserver serves no reads while the fault lasts
+    reported: bool = False  # `shoal health` must report it if it strikes a chunkserver for 30 s or more
     loses_unsynced: bool = False
-    holds_up: bool = False  # a server may be unable to obey SIGTERM
+    holds_up: bool = False  # a struck server may be unable to exit on SIGTERM
 
 
 KINDS = {
@@ -71,7 +76,7 @@ KINDS = {
     "etcd-trouble": Kind("standbys", BRIEF, (METASERVER,), SERVERS),
 }
 
-# The faults that decide which copies exist. They are also aimed at all holders of a chunk together.
+# The faults that decide which copies of a chunk exist. Some plans aim these at three servers that hold the same chunk.
 STORAGE_KINDS = (
     "outage",
     "power-cut",
@@ -82,8 +87,10 @@ STORAGE_KINDS = (
     "flipped-bytes",
     "old-image",
 )
-# What befalls all chunkservers alike, as they share their power, their administrator and their configuration.
+# The faults that some plans aim at all chunkservers at once, since servers share their power, their administrator and
+# their configuration.
 COMMON_KINDS = ("power-cut", "kill", "covered-copy", "read-only", "no-overwrites", "filling-disk", "renamed", "old-image")
 FILLING_KINDS = {"full-disk", "filling-disk", "no-overwrites"}
-# After any other, the cluster needs nobody's consent to come back.
+# The faults that can destroy data or metadata. After any other kind, the cluster must recover without an operator
+# accepting old copies.
 HARMFUL_KINDS = {name for name, kind in KINDS.items() if kind.group == "damage"} | {"restore", "force"}

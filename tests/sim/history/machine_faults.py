@@ -21,7 +21,7 @@ LONGEST_DRIFT = 500  # parts per million: the most that NTP corrects
 
 
 def _maybe_crash_again(strike: Strike) -> None:
-    """Right after its start, so that others may miss a whole run of the server."""
+    """Half of the time, kills the server again right after its restart, so that others may never notice that run."""
     if strike.chance.random() < 0.5:
         time.sleep(strike.chance.uniform(0, 0.05))
         with strike.rack.stopped(strike.name, how=signal.SIGKILL):
@@ -68,7 +68,7 @@ def stalled_thread(strike: Strike) -> None:
 
 
 def slow_server(strike: Strike) -> None:
-    """Its processors, its disk or its network."""
+    """Slows down the server's processors, its disk or its outgoing network links, chosen at random."""
     machine, disk, delay = strike.machine, strike.disk, strike.chance.choice([0.05, 0.3, 1])
 
     def delay_links(seconds: float) -> None:
@@ -84,7 +84,10 @@ def slow_server(strike: Strike) -> None:
 
 @contextlib.contextmanager
 def _killed_at_point(strike: Strike) -> Iterator[bool]:
-    """Restarts the server so that it kills itself at the fault's point. Gives whether it has; it is down either way."""
+    """Restarts the server so that it kills itself at the fault's FAULT_POINT. Yields whether it has done so.
+
+    Either way, the server is down during the block.
+    """
     rack, name = strike.rack, strike.name
     point = strike.fault.point.partition("*")[0]
     rack.next_environment[name] = {"SHOAL_TEST_KILL_AT": strike.fault.point}
@@ -111,7 +114,10 @@ def fault_point(strike: Strike) -> None:
 
 
 def power_cut(strike: Strike) -> None:
-    """At once, or at a FAULT_POINT. A chunkserver's disks may lose their power while its kernel runs on."""
+    """Cuts the machine's power, at once or when the server reaches the fault's FAULT_POINT.
+
+    Sometimes a chunkserver is killed instead, and only its disks lose their unsynced writes, without a reboot.
+    """
     rack, name = strike.rack, strike.name
     survival = strike.chance.choice([None, *[world.stream(f"power {strike.fault.number} {name}")] * 2])
     strike.reached()
@@ -157,7 +163,7 @@ def partition(strike: Strike) -> None:
 
 
 def cut_link(strike: Strike) -> None:
-    """Cuts one direction between the machine and one or two others."""
+    """Cuts the network in one direction only, between the struck machine and each of one or two others."""
     peers = strike.chance.sample(strike.others(), strike.chance.randint(1, 2))
     links = [strike.chance.sample([strike.machine, peer], 2) for peer in peers]
     verdict.say(", ".join(f"{source.name} can't send to {target.name}" for source, target in links))
@@ -172,7 +178,7 @@ def cut_link(strike: Strike) -> None:
 
 
 def closed_port(strike: Strike) -> None:
-    """A firewall closes it, under the running server or during a reboot."""
+    """Makes a firewall drop or refuse packets to the server's port. Sometimes the server is restarted meanwhile."""
     machine, port = strike.machine, PORTS[kind_of(strike.name)]
     state = strike.chance.choice([world.Port.DROP, world.Port.DROP, world.Port.REFUSE])
 
@@ -202,7 +208,7 @@ def small_mtu(strike: Strike) -> None:
 
 
 def stalled_transfers(strike: Strike) -> None:
-    """Each connection of the machine carries only so many bytes."""
+    """Makes each connection to or from the machine get stuck after it has carried a certain number of bytes."""
     limit = strike.chance.choice([300_000, 2_000_000])
 
     def impose() -> None:
@@ -224,7 +230,7 @@ def resets(strike: Strike) -> None:
 
 
 def etcd_trouble(strike: Strike) -> None:
-    """The etcd beside a metaserver is down, or its answers are lost."""
+    """Stops the etcd on the struck metaserver's machine for a while, or makes its answers get lost."""
     member = strike.rack.etcd.members[etcd_of(strike.name)]
 
     def lose_answers(lost: bool) -> None:

@@ -1,7 +1,7 @@
-"""What each file may contain.
+"""The model against which reads are checked: which values each file may contain.
 
-A file is a set of registers: its name, its size and its cells. One call at a time changes a file, while any number
-observe it. An observer may see every value that a register may have had while it looked.
+A file is a set of registers: its name, its size, and each of its cells (half blocks). One call at a time changes a
+file, while any number read it. A reader may see any value that a register may have had during its read.
 """
 
 import contextlib
@@ -10,10 +10,10 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from history.stamps import ZEROS
 
-NAME, SIZE = -1, -2  # registers; the others are the numbers of cells. The size is counted in cells
-ABSENT = 0  # as a name
-ANYWHERE = -1  # as the offset of an append
-Values = dict[int, frozenset[int]]  # what each register may hold
+NAME, SIZE = -1, -2  # keys of two registers; keys from 0 up are cell numbers. The size is counted in cells
+ABSENT = 0  # the value of the NAME register for a file that doesn't exist
+ANYWHERE = -1  # in place of an append's offset, if its call didn't return one
+Values = dict[int, frozenset[int]]  # by register: the values that it may hold
 
 
 def only(value: int) -> frozenset[int]:
@@ -28,15 +28,15 @@ def widen(values: Values, more: Mapping[int, frozenset[int]]) -> None:
 class File:
     def __init__(self, directory: str, stem: str, cells: Iterable[int]) -> None:
         self.directory, self.stem = directory, stem
-        self.cells = list(cells)  # the only ones that are ever written
+        self.cells = list(cells)  # the numbers of the only cells (half blocks) that are ever written
         self.values: Values = {NAME: only(1), SIZE: only(0), **dict.fromkeys(self.cells, only(ZEROS))}
-        self.stamps: set[int] = set()  # all that it has ever had
-        self.changes = 0  # how often a change has begun or ended
-        self.deletions = 0  # likewise, of the changes that may delete chunks
-        self.shared = False  # it has been cloned or in a snapshot
+        self.stamps: set[int] = set()  # the stamps (unique numbers of writes) that the file has ever held
+        self.changes = 0  # incremented when a change begins, and again when it ends
+        self.deletions = 0  # incremented when a change that may delete chunks begins, and when it ends
+        self.shared = False  # whether the file has been cloned or included in a snapshot
         self.immutable = False
-        self.forfeited = ""  # the known gap by which a restore of the metadata may have lost its chunks
-        self._failed: Values = {}  # a failed call may take effect at any later time
+        self.forfeited = ""  # if a restore of the metadata may have lost the file's chunks: the documented reason
+        self._failed: Values = {}  # the values of failed calls, which may still take effect at any later time
         self._observers: dict[object, Values] = {}
 
     def path(self, name: int | None = None) -> str:
@@ -50,7 +50,7 @@ class File:
 
     @contextlib.contextmanager
     def observed(self) -> Iterator[Values]:
-        """The result grows with each change that begins before the block ends."""
+        """Yields the values that a read during the block may see. They grow with each change that begins in it."""
         key = object()
         self._observers[key] = dict(self.values)
         try:
@@ -60,7 +60,10 @@ class File:
 
     @contextlib.contextmanager
     def changing(self, new: Values, *, durable: bool = True, deletes: bool = False) -> Iterator[None]:
-        """The old values stay possible if the block raises OSError, or if the change is not `durable`."""
+        """Wraps a call that changes the file to the values `new`. During the block, old and new values are possible.
+
+        Afterwards the old values stay possible only if the block raises OSError, or if the change is not `durable`.
+        """
         for values in (self.values, *self._observers.values()):
             widen(values, new)
         self.stamps.update(*(stamps for register, stamps in new.items() if register >= 0))
@@ -79,7 +82,7 @@ class File:
             widen(self.values, self._failed)
 
     def copy(self, directory: str, values: Values, *, immutable: bool) -> "File":
-        """A clone, or the file in a snapshot."""
+        """Returns the model of a clone of this file, or of its version in a snapshot."""
         other = File(directory, self.stem, self.cells)
         other.values, other.stamps, other.forfeited = dict(values), set(self.stamps), self.forfeited
         other.shared, other.immutable = True, immutable
@@ -88,11 +91,13 @@ class File:
 
 class Model:
     def __init__(self) -> None:
-        self.files: list[File] = []  # that calls change
+        self.files: list[File] = []  # the files that the workload's calls change
         self.untouched: list[File] = []  # written once, before the first fault
-        self.bystanders: list[File] = []  # written once, and read only in the end
+        self.bystanders: list[File] = []  # files that only their creator writes, and only the final check reads
         self.snapshots: dict[tuple[str, str], list[File]] = {}  # by directory and name
-        self.records: dict[int, int | None] = {}  # by stamp: the offset in the log, if the append is durable
+        # The appends to the shared log file, by their unique number: the offset (or ANYWHERE), or None unless the
+        # append is known to be durable.
+        self.records: dict[int, int | None] = {}
         self.labels: dict[str, dict[str, bytes]] = {}  # by path: the extended attributes, with the ACL
         self.restored = False
         self._stamps = itertools.count(1)
@@ -105,14 +110,18 @@ class Model:
 
 
 class Backup:
-    """Follows the model from the start of a metadata backup on. docs/admin/backup.md says what a restore gives."""
+    """Tracks the files from the start of a metadata backup, so that restore() can say what they may then contain.
+
+    docs/admin/backup.md says what a restore gives.
+    """
 
     def __init__(self, model: Model) -> None:
         self._model = model
         self._snapshots = set(model.snapshots)
         self._files, self._bystanders = list(model.files), list(model.bystanders)
         self._observing = contextlib.ExitStack()
-        changing = self._files + self._bystanders  # the call that makes a bystander may not have ended
+        # Track the write-once files too, since the call that creates one may still be writing it.
+        changing = self._files + self._bystanders
         self._since = {file: self._observing.enter_context(file.observed()) for file in changing}
         self._deletions = {file: file.deletions for file in changing}
 

@@ -1,4 +1,4 @@
-"""What operators do to a cluster."""
+"""Operators' actions, injected as faults: reboots, drains, new policies and keys, failovers, restores and upgrades."""
 
 import signal
 import time
@@ -14,22 +14,26 @@ from history.plan import BACKUP_EVERY
 from history.rack import Rack
 from history.strike import Prepared, Strike
 
-NOTICED_WITHIN = 10  # seconds, after which `safe-to-stop` must know that a server is of no use
-SLOW_DISK, TAKE_OVER_TAKES = 0.1, 0.4  # seconds; with a fast disk, a take-over is too brief to be hit
-UPGRADE_TAKES = 40  # seconds, for all servers
+NOTICED_WITHIN = 10  # seconds after which `safe-to-stop` must know that a server has stopped serving
+# A disk delay that makes a metaserver's takeover long enough for a fault to hit it, and about how long the takeover
+# then takes. Both are in seconds.
+SLOW_DISK, TAKE_OVER_TAKES = 0.1, 0.4
+UPGRADE_TAKES = 40  # seconds over which the upgrades of all servers are spread
 DESTROYING = HARMFUL_KINDS - {"restore", "force"}
-PATIENCE = 900  # seconds for which a command is repeated: a new key waits for ten minutes for a server that is down
+# The seconds for which a failing command is retried. It must exceed the ten minutes for which a key rotation waits for
+# a server that is down.
+PATIENCE = 900
 
 
 def reboot(strike: Strike) -> None:
-    """Stops the server if `shoal safe-to-stop` agrees, whose answer is compared with the disks."""
+    """Reboots the server if `shoal safe-to-stop` agrees. First checks that answer against the replicas on the disks."""
     rack, promise, asked = strike.rack, strike.checker.promise, world.now()
     before = rack.pieces()
     if not rack.operate("safe-to-stop", strike.name):
         return
     useless = promise.disabled(since=asked - NOTICED_WITHIN) | {strike.name}
     untouched = {strike.checker.chunks[file] for file in strike.checker.model.untouched}
-    if not promise.struck & {"dead-disk", "old-image"}:  # which Shoal may not have noticed yet
+    if not promise.struck & {"dead-disk", "old-image"}:  # Shoal may not have noticed these two faults yet
         for chunk, pieces in by_chunk(before + rack.pieces()).items():
             newest = max(piece.version for piece in pieces)
             holders = {piece.server for piece in pieces if piece.version == newest}
@@ -62,20 +66,21 @@ def _insist(strike: Strike, *words: str) -> None:
 
 
 def new_policy(strike: Strike) -> None:
-    """Raises the number of copies, or turns parts into copies, and then goes back."""
+    """Changes the policy of all files to four copies, or from erasure coding to plain copies, and later back."""
     code = strike.workload.plan.shape.code
     change = ("policy", "set", "shoal:/", "--recursive", "--code" if code else "--copies")
     strike.reached(strike.rack.operate(*change, "none" if code else "4"))
     strike.wait()
     if not holds_within(LONG, lambda: strike.rack.operate(*change, code or str(strike.rack.drawn.copies))):
         for server in strike.rack.ask("servers").get("servers", []):
-            if server["draining"]:  # again after a restore, or still; a code may need it
+            if server["draining"]:
+                # The erasure code may need this server, which is still draining, or draining again after a restore.
                 strike.rack.operate("undrain", str(server["id"]))
         _insist(strike, *change, code or str(strike.rack.drawn.copies))
 
 
 def new_key(strike: Strike) -> None:
-    """Rotates the cluster key. All machines share its file."""
+    """Rotates the cluster key. All machines share one key file, so no step has to distribute it."""
     with strike.rack.rotating_key:
         for step in ("add", "use", "drop"):
             _insist(strike, "key", step, f"--key={strike.rack.folder}/cluster.key")
@@ -89,7 +94,10 @@ def switch(strike: Strike) -> None:
 
 
 def _begin_switch(rack: Rack, successor: str, seconds: float) -> None:
-    """Returns so long after the others have learnt of the new primary, or after a while if they don't."""
+    """Starts a switch of the primary to `successor`, whose disk is slowed down meanwhile.
+
+    Returns `seconds` after a metaserver has logged the new primary. It waits about 2 s at most for that log line.
+    """
 
     def announcements() -> int:
         return sum(rack.log(name).count(f" {successor} is the primary of term ") for name in rack.metaservers)
@@ -102,9 +110,10 @@ def _begin_switch(rack: Rack, successor: str, seconds: float) -> None:
 
 
 def force(strike: Strike) -> None:
-    """All metaservers but one go. If `standby force` then makes that the primary, empty ones take their places.
+    """Kills all metaservers but one, and makes the survivor the primary with `standby force`.
 
-    They may go in the middle of a switch to it, and the operator may try a restart first.
+    If that works, empty metaservers replace the others. The kill may come in the middle of a switch to the survivor,
+    and the survivor may be restarted before the command.
     """
     rack, chance = strike.rack, strike.chance
     survivor = chance.choice(rack.metaservers)
@@ -123,13 +132,16 @@ def force(strike: Strike) -> None:
 
 
 def _lose_all_metadata(strike: Strike) -> Prepared:
-    """The operator insists until a backup turns up that is as new as one that Shoal has confirmed."""
+    """Backs the metadata up to the chunkservers, and later destroys all metaservers' disks and restores from there.
+
+    The restore is repeated until it finds a backup at least as new as the one that was made here.
+    """
     rack = strike.rack
     backup = Backup(strike.checker.model)
     known = rack.ask("status").get("durable_transaction", 0)
     made = rack.operate("meta", "backup", "--to-cluster")
     yield
-    # Only three disks have the backup.
+    # Only three disks hold the backup. So skip the restore if the plan's faults may destroy data on three or more.
     if not made or sum(len(fault.targets) for fault in strike.workload.plan.faults if fault.kind in DESTROYING) > 2:
         return
 
@@ -147,7 +159,10 @@ def _lose_all_metadata(strike: Strike) -> Prepared:
 
 
 def restore(strike: Strike) -> Prepared:
-    """Restores a lone metaserver from an earlier backup, or all that the metaservers have lost from the cluster's."""
+    """Takes a backup of the metadata, and later restores it.
+
+    The backup is either a file, for a lone metaserver, or on the chunkservers, for when all metaservers are lost.
+    """
     if BACKUP_EVERY in strike.rack.drawn.environment and (strike.rack.etcds or strike.chance.random() < 0.6):
         yield from _lose_all_metadata(strike)
         return
@@ -164,7 +179,7 @@ def restore(strike: Strike) -> Prepared:
 
 
 def upgrade_all(rack: Rack) -> None:
-    """In any order, except that the first metaserver, which began as the primary, comes after its standbys."""
+    """Upgrades the servers one at a time, in random order. But the original primary comes after its standbys."""
     order = world.stream("upgrade").sample(rack.metaservers + rack.chunkservers, len(rack.previous_programs))
     metaservers = reversed(rack.metaservers)
     for name in order:

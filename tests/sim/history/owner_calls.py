@@ -1,4 +1,4 @@
-"""The calls that give files to users and groups, count by owner, and reach owners' limits."""
+"""The workload's calls for user and group quotas: they change owners, count usage and write up to the limits."""
 
 import contextlib
 import errno
@@ -9,7 +9,9 @@ from history.file_calls import Turn
 from history.plan import CLIENTS
 from history.rack import Rack
 
-OWNED = "/owned"  # only here can limits be reached, and root gives nothing away here
+# The only directory in which owners' limits can be reached. Root never changes an owner there, since that may exceed a
+# limit.
+OWNED = "/owned"
 USERS, GROUP = (1001, 1002, 1003), 2000
 USER_CELLS, USER_FILES, GROUP_CELLS = 24, 6, 16
 
@@ -25,7 +27,10 @@ def set_limits(fs: shoal.FileSystem, rack: Rack) -> None:
 
 
 def count_owners(turn: Turn) -> None:
-    """Over files that others are changing. With a limit, which nobody reaches, their credit is then given by owner."""
+    """Turns on counting by user or by group in a directory whose files other clients are changing.
+
+    Sometimes it sets a limit too, which nobody reaches. That makes clients get their shares of free quota per owner.
+    """
     top, whose = turn.chance.choice(["/", "/a", "/b"]), turn.chance.choice(["--each-user", "--each-group"])
     rack = turn.checker.rack
     done = rack.operate("quota", "set", f"shoal:{top}", whose, "--size", turn.chance.choice(["unlimited", "1TB"]))
@@ -51,7 +56,10 @@ def _write_until_refused(turn: Turn, opened: shoal.RawFile) -> None:
 
 
 def fill(turn: Turn) -> None:
-    """A user writes a file, perhaps up to a limit. The sync is never refused: EDQUOT from it is a wrong error."""
+    """Writes a new file as an ordinary user, perhaps until a quota refuses.
+
+    A write that was accepted must not be refused at the sync, so EDQUOT from the sync is reported as a wrong error.
+    """
     rack, chance, path = turn.checker.rack, turn.chance, f"{OWNED}/{turn.number}"
     user = USERS[turn.model.files.index(turn.file) % len(USERS)]
     with rack.connect(rack.clients[turn.number % CLIENTS], uid=user, gid=user, groups=[GROUP]) as fs:
@@ -72,12 +80,12 @@ def fill(turn: Turn) -> None:
                 _write_until_refused(turn, opened)
             opened.sync()
         if chance.random() < 0.3:
-            with contextlib.suppress(FileNotFoundError):  # a restore of the metadata may have taken it
+            with contextlib.suppress(FileNotFoundError):  # a restore of the metadata may have undone its creation
                 fs.remove(path)
 
 
 def expect_limits_kept(rack: Rack) -> None:
-    """`shoal meta check` verifies that these sums are true."""
+    """Checks that no user or group is over its limit. `shoal meta check` verifies elsewhere that the sums are true."""
     shown = rack.ask("quota", "show", f"shoal:{OWNED}", "--users", "--groups")
     verdict.expect("owners" in shown, "failed call", f"the owners can't be listed: {shown}")
     for owner in shown["owners"]:

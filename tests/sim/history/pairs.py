@@ -1,4 +1,4 @@
-"""Every pair of kinds of fault. A pair is named FIRST/SECOND/PLACEMENT/FORM."""
+"""Plans that combine each two kinds of fault. Such a pair is named FIRST/SECOND/PLACEMENT/FORM."""
 
 import collections
 import itertools
@@ -11,8 +11,12 @@ from history.fault_points import draw_point
 from history.kinds import BRIEF, KINDS, STORAGE_KINDS
 from history.plan import CHUNKSERVER, METASERVER, Call, Fault, Plan, Shape
 
-GAP = BRIEF + 2  # seconds: the second fault meets a long first one, or the repair after a brief one
-PLACEMENTS = {  # the targets of both faults, and the time between them
+# The seconds between the starts of the two faults. The second then strikes during a long first fault, or during the
+# repair after a brief one.
+GAP = BRIEF + 2
+# For each placement: the machines that the first and the second fault strike, and the seconds between their starts.
+# Chunkservers 0 to 2 hold the same chunk.
+PLACEMENTS = {
     "same": ([0], [0], GAP),
     "different": ([0], [1], GAP),
     "1+2": ([0], [1, 2], GAP),
@@ -31,7 +35,7 @@ def all_pairs() -> list[str]:
     names = []
     for first, second in itertools.product(KINDS, repeat=2):
         if "restore" in (first, second) and _needs_standbys({first, second}):
-            continue  # only a lone metaserver is restored
+            continue  # in a pair, `restore` works only on a metaserver without standbys
         both_on_chunkservers = all(KINDS[kind].roles[0] == CHUNKSERVER for kind in (first, second))
         placements = ["same", "different"] if both_on_chunkservers else ["different"]
         if first in STORAGE_KINDS and second in STORAGE_KINDS:
@@ -41,7 +45,7 @@ def all_pairs() -> list[str]:
 
 
 def one_of_each(names: list[str], seed: int) -> list[str]:
-    """One drawn order, placement and form for each two kinds of fault, shuffled."""
+    """For each two kinds of fault, picks one pair name, with a random order, placement and form."""
     shuffled = random.Random(seed).sample(names, len(names))
     return list({frozenset(name.split("/")[:2]): name for name in shuffled}.values())
 
@@ -54,10 +58,12 @@ def plan_of_pair(name: str) -> Plan:
         METASERVER: {"grace": "15s", "copy-rate": "256KiB/s" if code else "16KiB/s"},
         CHUNKSERVER: {"scrub-rate": "0"},
     }
-    # A repair onto spare machines would end before the second fault. Only an outage needs them to matter.
+    # When three holders of a chunk are struck, add no spare chunkservers, as a repair onto them would finish before the
+    # second fault. The exception is an outage (without a hung disk), which matters only if its replicas are replaced.
     kinds = {first, second}
     spares = 0 if quiet and ("outage" not in kinds or "hung-disk" in kinds) else 1 if code else 2
-    two_disks = bool(kinds & {"unmounted", "hung-disk", "disk-drain"})  # without any disk a server is simply down
+    # These faults need a second disk, since a server without any working disk is simply down.
+    two_disks = bool(kinds & {"unmounted", "hung-disk", "disk-drain"})
     metaservers = 3 if _needs_standbys(kinds) else 1
     shape = Shape(metaservers, (6 if code else 3) + spares, code, settings, {"SHOAL_TEST_CAPS": "3"}, two_disks)
     *machines, gap = PLACEMENTS[placement]
@@ -68,12 +74,13 @@ def plan_of_pair(name: str) -> Plan:
     chance = random.Random(seed)
     faults = [fault._replace(point=draw_point(chance, fault.kind, fault.role, shape)) for fault in faults]
     calls = draw_calls(chance, faults, PLAIN_CALLS if quiet else PLAIN_CALLS | OTHER_CALLS, quiet)
-    calls.append(Call(len(calls) + 1, "write", 0, 0, 3))  # so that images and backups are outdated
+    # Write once after the disk images and backups have been taken, so that those are outdated.
+    calls.append(Call(len(calls) + 1, "write", 0, 0, 3))
     return Plan(seed, shape, faults, calls)
 
 
 def table(passed: Mapping[str, bool]) -> str:
-    """In Markdown: how many pairs have passed, by the groups of their first and second fault."""
+    """Returns a Markdown table of how many pairs have passed, by the groups of their first and second fault."""
     cells = collections.defaultdict(list)
     for name, good in passed.items():
         first, second = (KINDS[kind].group for kind in name.split("/")[:2])

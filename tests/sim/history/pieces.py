@@ -1,4 +1,4 @@
-"""Reads the replicas and parts in a chunkserver's directory, by docs/internals/formats.md and without Shoal's code."""
+"""Reads the replicas and parts in a chunkserver's directory. It follows docs/internals/formats.md, not Shoal's code."""
 
 import errno
 import os
@@ -13,26 +13,26 @@ SLOT_SIZE, SLOTS_END = 256, 4 << 20
 HEADER = struct.Struct("<8s16xQQI44xBxBBI")
 SLOT = struct.Struct("<QQI4xHH")
 EMPTY = bytes(BLOCK)
-EMPTY_TMPFS_DIRECTORY = 40  # bytes
+EMPTY_TMPFS_DIRECTORY = 40  # the st_size of an empty directory on tmpfs
 
 
 class Piece(NamedTuple):
-    """A replica, or a part of a coded chunk."""
+    """A replica, or a part of an erasure-coded chunk, as found on a disk."""
 
     server: str
     path: str
-    offset: int  # of block 0 in that file
+    offset: int  # the byte offset of block 0 in the file `path`
     chunk: int
     instance: int
     version: int
-    blocks: dict[int, bytes]  # without those of zeros
-    part: int = 0  # from 1; 0 for a replica
+    blocks: dict[int, bytes]  # by block number; blocks of only zeros are left out
+    part: int = 0  # the part's number, counted from 1; 0 for a replica
     k: int = 0
-    rows: int = 0  # blocks of the chunk per data part
+    rows: int = 0  # for a part: how many of the chunk's blocks each data part holds
 
 
 def _pages(path: str) -> dict[int, bytes]:
-    """The pages of a sparse file that are not all zeros, by their offsets."""
+    """Returns the pages of a sparse file that are not all zeros, by their offsets."""
     pages, end = {}, 0
     descriptor = os.open(path, os.O_RDONLY)
     try:
@@ -70,7 +70,10 @@ def _in_pack(server: str, path: str) -> Iterator[Piece]:
 
 
 def _entries(directory: str) -> list[str]:
-    """Most of a disk's 256 folders are empty, which their size tells faster than a listing."""
+    """Returns the sorted paths in a directory, or [] if it is missing.
+
+    Most of a disk's 256 chunk folders are empty, and checking the size for that is faster than listing them.
+    """
     try:
         names = os.listdir(directory) if os.stat(directory).st_size != EMPTY_TMPFS_DIRECTORY else []
     except FileNotFoundError:
@@ -83,4 +86,5 @@ def pieces_in(server: str, directory: os.PathLike[str]) -> list[Piece]:
     packed.sort(key=lambda piece: piece.version)
     paths = [path for folder in _entries(f"{directory}/chunks") for path in _entries(folder)]
     single = [piece for path in paths for piece in _in_file(server, path)]
-    return list({(piece.chunk, piece.instance): piece for piece in packed + single}.values())  # the last one counts
+    # If a replica is found twice, its own file wins over a pack, and among packs the higher version.
+    return list({(piece.chunk, piece.instance): piece for piece in packed + single}.values())

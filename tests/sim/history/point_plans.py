@@ -1,4 +1,4 @@
-"""For each FAULT_POINT, a history that must pass it. It is named POINT/kill or POINT/power-cut."""
+"""For each FAULT_POINT, plans in which a server must reach it and die there, named POINT/kill and POINT/power-cut."""
 
 import itertools
 import zlib
@@ -8,9 +8,10 @@ from history.fault_points import COUNTS_OWNERS, OF_CODES, points_of, with_pass
 from history.kinds import KINDS, SERVERS
 from history.plan import CHUNKSERVER, CLIENTS, METASERVER, Call, Fault, Plan, Shape
 
-ENDS = {"kill": "fault-point", "power-cut": "power-cut"}  # with their kinds of fault
-CALLS, CALL_EVERY = 75, 0.2  # seconds
-# The other fault that makes a server pass the points with this prefix. It strikes the second machine.
+ENDS = {"kill": "fault-point", "power-cut": "power-cut"}  # the kind of fault for each ending of a plan's name
+CALLS, CALL_EVERY = 75, 0.2  # the number of calls in a plan, and the seconds between two of them
+# By prefix of a fault point: a second fault, without which the server would not reach the point. It strikes another
+# machine than the first fault does.
 PROVOKED_BY = {
     "batch:": "new-policy",
     "copies:": "new-policy",
@@ -34,7 +35,8 @@ def plan_of_point(name: str) -> Plan:
     standbys, code = point.startswith("standby:"), "2+2" if point.startswith(OF_CODES) else ""
     settings = {METASERVER: {"grace": "15s"}, CHUNKSERVER: {"scrub-rate": "0"}}
     settings[METASERVER]["cluster-backup-every"] = "5s"
-    chunkservers = {"part": 5, "backup": 3}.get(point.partition(":")[0], 4)  # only three keep the backup
+    # Only three chunkservers keep the metadata backup, so with three in all, the struck one is sure to be among them.
+    chunkservers = {"part": 5, "backup": 3}.get(point.partition(":")[0], 4)
     shape = Shape(3 if standbys else 1, chunkservers, code, settings, {"SHOAL_TEST_CAPS": "2"})
     faults = [Fault(1, ENDS[end], role, [int(standbys)], FIRST_FAULT, 1, point=with_pass(point))]
     faults += [

@@ -1,11 +1,11 @@
-"""Follows the faults of a history, and says what Shoal promises at each moment."""
+"""Tracks the faults of a simulated run, and says what Shoal must guarantee at each moment."""
 
 from typing import NamedTuple
 
 from history.kinds import BRIEF, KINDS
 from history.plan import CHUNKSERVER, METASERVER, OUTSIDER, Fault, Plan
 
-NOTICED_WITHIN = 6  # seconds: the lease of a chunkserver
+NOTICED_WITHIN = 6  # seconds until the metaserver has noticed a fault: a chunkserver's 5 s lease, plus a margin
 
 
 class Active(NamedTuple):
@@ -17,9 +17,11 @@ class Active(NamedTuple):
 class Promise:
     def __init__(self, plan: Plan) -> None:
         self.active: dict[int, Active] = {}  # by the number of the fault
-        self.struck: set[str] = set()  # the kinds of fault so far
+        self.struck: set[str] = set()  # the kinds of fault that have begun so far
         self.impaired: set[str] = set()  # the machines that were struck since the cluster was last seen well
-        self.masks_faults = True  # calls must succeed: one machine at a time was struck, in ways that Shoal hides
+        # Whether all calls must succeed. That holds as long as only one machine at a time has been struck, and only by
+        # faults that Shoal is meant to hide.
+        self.masks_faults = True
         self.keeps_unsynced = not any(
             KINDS[fault.kind].loses_unsynced or fault.role != CHUNKSERVER for fault in plan.faults
         )
@@ -27,8 +29,8 @@ class Promise:
         self._copies = plan.shape.copies
         self._latent: set[str] = set()  # machines with damage that may still be unnoticed
         self._last_end = 0.0
-        self.last_change = 0.0  # when a fault began or ended
-        self.only_outages = True  # so far, chunkservers or their disks were only out of reach
+        self.last_change = 0.0  # the last time at which a fault began or ended
+        self.only_outages = True  # whether all faults so far have only made chunkservers or disks unreachable
 
     def begin(self, fault: Fault, machines: list[str], now: float) -> None:
         self.active[fault.number] = Active(fault, machines, now)
@@ -48,7 +50,7 @@ class Promise:
         self._last_end = self.last_change = now
 
     def may_be_renewed(self, now: float) -> bool:
-        """Whether the faults so far count no longer if the cluster says that it is well."""
+        """Returns whether the struck machines may count as healthy again, if the cluster reports no problem."""
         return self.masks_faults and bool(self.impaired) and not self.active and now > self._last_end + NOTICED_WITHIN
 
     def renew(self, now: float) -> None:
@@ -56,6 +58,6 @@ class Promise:
             self.impaired = set(self._latent)
 
     def disabled(self, since: float) -> set[str]:
-        """The machines that have served no reads from then on."""
+        """Returns the machines that an active fault has kept from serving reads ever since the time `since`."""
         faults = (one for one in self.active.values() if KINDS[one.fault.kind].disables and one.since <= since)
         return {machine for one in faults for machine in one.machines}

@@ -1,4 +1,4 @@
-"""The cluster of a history, with the means to hold its servers and disks down. Faults may overlap in any way."""
+"""The cluster of a simulated run, with methods that keep its servers and disks down. Faults may overlap in any way."""
 
 import collections
 import contextlib
@@ -21,11 +21,11 @@ from history.plan import CLIENTS, Shape
 from sim_cluster import SimCluster, kind_of
 
 TIMEOUT = 45  # seconds for which a client waits for servers
-RESTART_EVERY = 8  # seconds, for a server that has exited by itself
-STOP_TIMEOUT = 10  # seconds until SIGKILL follows SIGTERM, which another fault may hold up
-ENDS_WITHIN = 60  # seconds after SIGTERM
+RESTART_EVERY = 8  # seconds between two checks for servers that have exited, which are then restarted
+STOP_TIMEOUT = 10  # seconds until SIGKILL follows SIGTERM, as another fault may keep a server from exiting
+ENDS_WITHIN = 60  # seconds after SIGTERM by which a server must have exited, unless a fault prevents it
 ORDERLY_ENDS = (0, 1, 2, -signal.SIGKILL, -signal.SIGTERM)
-OTHER_PORT = 7620  # of a server that was readdressed
+OTHER_PORT = 7620  # the port to which the fault `readdressed` moves a server
 
 
 class Rack(SimCluster):
@@ -49,23 +49,27 @@ class Rack(SimCluster):
         self.machines |= {name: world.Machine(name) for name in self.clients}
         self.dead_disks: list[world.Disk] = []
         self.hung_disks: list[world.Disk] = []
-        self.unclean_stops = 0  # of chunkservers or their disks
-        self.held_up: set[str] = set()  # the servers that a fault may keep from obeying SIGTERM
-        self.next_environment: dict[str, dict[str, str]] = {}  # by server, for one start
-        self.starting = threading.RLock()  # no server starts while it is held
+        self.unclean_stops = 0  # counts the crashes of chunkservers, and the faults that may tear their writes
+        self.held_up: set[str] = set()  # the servers that a fault may keep from exiting on SIGTERM
+        self.next_environment: dict[str, dict[str, str]] = {}  # by server: variables for its next start only
+        self.starting = threading.RLock()  # while a thread holds this, no other thread restarts a server
         self.rotating_key = threading.Lock()
-        self.unpowered: collections.Counter[str] = collections.Counter()  # these three count the faults that want it
+        # These three count, for each server, the active faults that want it without power, stopped, or without its
+        # disk.
+        self.unpowered: collections.Counter[str] = collections.Counter()
         self._held_down: collections.Counter[str] = collections.Counter()
         self._unplugged: collections.Counter[str] = collections.Counter()
         self._conditions: list[Callable[[], None]] = []
 
     def _install(self, server: str) -> None:
-        if self.drawn.racks and server in self.chunkservers:  # a new one would otherwise be a rack of its own
+        if self.drawn.racks and server in self.chunkservers:
+            # Name a rack here, so that chunkservers added later get one too. Otherwise each would count as its own
+            # rack.
             self.own_settings[server]["rack"] = f"rack-{self.chunkservers.index(server) % self.drawn.racks}"
         super()._install(server)
 
     def move_clients_away(self, delay: float = 0.001) -> None:
-        """From the metaservers, for good."""
+        """Delays all packets from the clients to the metaservers by `delay` seconds, for the rest of the run."""
 
         def impose() -> None:
             for client in self.clients:
@@ -80,27 +84,30 @@ class Rack(SimCluster):
             return shoal.FileSystem(config=self.config, name=machine, timeout=timeout, **options)
 
     def operate(self, *words: str) -> bool:
-        """Runs a command, logs it, and says whether it has succeeded."""
+        """Runs a `shoal` command and logs its output. Returns whether it has succeeded."""
         done = self.shoal(*words)
         verdict.say(f"$ shoal {' '.join(words)}\n{done.stdout}exit status {done.returncode}")
         verdict.expect(done.returncode >= 0, "crash", f"shoal {' '.join(words)}: {done.stdout}")
         return done.returncode == 0
 
     def operate_within(self, seconds: float, *words: str) -> bool | None:
-        """None: the command has not ended by then."""
+        """Runs a `shoal` command. Returns whether it has succeeded, or None if it is still running after `seconds`."""
         outcome: list[bool] = []
         verdict.start_thread(lambda: outcome.append(self.operate(*words))).join(seconds)
         return outcome[0] if outcome else None
 
     def ask(self, *words: str) -> dict[str, Any]:
-        """The JSON that a command prints, if any."""
+        """Runs a `shoal` command with --json. Returns the object that it prints, or {} if it prints none."""
         done = self.shoal(*words, "--json")
         verdict.expect(done.returncode >= 0, "crash", f"shoal {' '.join(words)}: {done.stdout}")
         begin = done.stdout.find("{")
         return dict(json.JSONDecoder().raw_decode(done.stdout, begin)[0]) if begin >= 0 else {}
 
     def pieces(self, *servers: str) -> list[Piece]:
-        """What is on the disks of these or all chunkservers now, including disks that are away."""
+        """Returns the replicas and parts on the disks of these chunkservers, or by default of all.
+
+        Unmounted disks are included, and destroyed ones are not.
+        """
         found = []
         with world.time_stopped():
             for server in servers or self.chunkservers:
@@ -110,13 +117,13 @@ class Rack(SimCluster):
         return found
 
     def prefer_disk_of(self, piece: Piece) -> None:
-        """Makes it the server's entry in `disks`, which faults strike."""
+        """Makes the disk that holds `piece` its server's entry in `disks`, which is the disk that faults strike."""
         name = piece.server
         if not piece.path.startswith(f"{self.disks[name].contents}/"):
             self.disks[name], self.second_disks[name] = self.second_disks[name], self.disks[name]
 
     def supervise(self) -> None:
-        """Restarts servers for ever, as systemd does."""
+        """Restarts servers that have exited, as systemd would, unless a fault keeps them down. Never returns."""
         while True:
             time.sleep(RESTART_EVERY)
             for server in self.servers:
@@ -136,7 +143,7 @@ class Rack(SimCluster):
 
     @contextlib.contextmanager
     def held_down(self, *servers: str) -> Iterator[None]:
-        """They are not restarted before the block ends."""
+        """Keeps these servers from being restarted during the block. Afterwards, starts those that are down."""
         with self.starting:
             self._held_down.update(servers)
         yield
@@ -155,7 +162,7 @@ class Rack(SimCluster):
             yield
 
     def expect_end(self, *servers: str) -> None:
-        """After SIGTERM."""
+        """Waits for servers to exit after SIGTERM. The run fails if one doesn't, unless a fault prevents it."""
         holds_within(ENDS_WITHIN, lambda: not any(map(self.pid, servers)))
         running = [server for server in servers if self.pid(server) and server not in self.held_up]
         verdict.expect(not running, "ignored SIGTERM", ", ".join(running))
@@ -166,7 +173,7 @@ class Rack(SimCluster):
 
     @contextlib.contextmanager
     def reconfigured(self, server: str, setting: str, value: str) -> Iterator[None]:
-        """Restarts it before and after the block."""
+        """Restarts the server with this setting for the block, and restarts it without the setting afterwards."""
         with self.stopped(server):
             self.own_settings[server][setting] = value
             self.configure(server)
@@ -177,7 +184,7 @@ class Rack(SimCluster):
 
     @contextlib.contextmanager
     def unplugged(self, server: str) -> Iterator[None]:
-        """What `disks[server]` is at the end of the block is mounted then."""
+        """Unmounts the server's disk for the block. Then mounts `disks[server]`, which the block may replace."""
         self._unplugged[server] += 1
         self.unclean_stops += bool(self.pid(server))
         if self.disks[server].attached:
@@ -188,7 +195,7 @@ class Rack(SimCluster):
             self.disks[server].attach()
 
     def spare_disk(self, server: str) -> world.Disk:
-        """An empty one that can replace the server's."""
+        """Returns an empty, unmounted disk that can replace the server's."""
         with world.time_stopped():
             disk = world.Disk(self.machines[server], world.ROOT / "spare", ext4=self.ext4)
             disk.detach()
@@ -196,7 +203,7 @@ class Rack(SimCluster):
         return disk
 
     def replace_metaserver(self, server: str, joining: str) -> None:
-        """Gives a stopped one an empty disk, and its etcd no data."""
+        """Gives a stopped metaserver an empty disk and an empty etcd, and sets it to join through `joining`."""
         with self.unplugged(server):
             self.disks[server] = self.spare_disk(server)
         (self.folder / etcd_of(server) / "etcd.json").unlink(missing_ok=True)
@@ -204,21 +211,21 @@ class Rack(SimCluster):
         self.configure(server)
 
     def restore_from_cluster(self, *words: str) -> dict[str, Any]:
-        """On the first metaserver's machine."""
+        """Runs `shoal meta restore --from-cluster` on the first metaserver's machine, and returns its JSON output."""
         with self.machines["metaserver"].enter():
             answer = self.ask("meta", "restore", "--from-cluster", "--to", str(self.disks["metaserver"].path), *words)
         verdict.say(f"restore from the cluster: {answer}")
         return answer
 
     def destroy_metadata(self) -> None:
-        """Of all metaservers, which must be stopped."""
+        """Replaces the disks of all metaservers with empty ones. The metaservers must be stopped."""
         for server in self.metaservers[1:]:
             self.replace_metaserver(server, joining="metaserver")
         with self.unplugged("metaserver"):
             self.disks["metaserver"] = self.spare_disk("metaserver")
 
     def image_of(self, server: str) -> world.Disk:
-        """A spare disk with what the running server's has now."""
+        """Returns an unmounted copy of the server's disk as of one instant. The server is frozen while it is made."""
         original, image = self.disks[server], self.spare_disk(server)
         with self.starting, self.frozen(server):
             subprocess.run(["cp", "-aT", "--sparse=always", original.contents, image.contents], check=True)
@@ -226,7 +233,7 @@ class Rack(SimCluster):
         return image
 
     def start_clone(self, server: str, name: str, image: world.Disk, *words: str) -> subprocess.Popen[bytes]:
-        """Runs the server a second time, from an image of its disk, on a new machine. `name` is that of its log, too."""
+        """Starts a second instance of the server from an image of its disk. Its machine and log are called `name`."""
         machine, kind = world.Machine(name), kind_of(server)
         image.attach(machine, self.folder / name)
         flags = {"config": self.config, "data": image.path, "listen": machine.address, "name": server, "http": "none"}
@@ -238,7 +245,10 @@ class Rack(SimCluster):
 
     @contextlib.contextmanager
     def condition(self, impose: Callable[[], None], lift: Callable[[], None]) -> Iterator[None]:
-        """`lift` may end other conditions too, so those are imposed again."""
+        """Keeps a fault in place during the block: calls `impose` before it, and `lift` after it.
+
+        `lift` may also end other active faults, so those are then imposed again.
+        """
         self._conditions.append(impose)
         self._impose_all()
         yield

@@ -10,14 +10,15 @@ import launch
 from history.plan import Plan
 
 Item = TypeVar("Item")
-# Switches between threads: for the calls, and for each second of each server. Sound histories need under half of that.
+# The limit on thread switches in one run: a fixed amount for the calls, plus an amount per server and simulated second.
+# More counts as the finding "busy retries". Healthy runs need under half of the limit.
 SWITCHES_A_HISTORY, SWITCHES_A_SECOND = 200_000, 300
 
 
 @dataclasses.dataclass(frozen=True)
 class Outcome:
     run: launch.Run
-    finding: str  # empty: none
+    finding: str  # the name of the violated invariant; empty if the run has passed
     detail: str
     counts: dict[str, int]
 
@@ -54,7 +55,7 @@ class Runner:
 
 
 def _fewest(items: list[Item], suffice: Callable[[list[Item]], bool]) -> list[Item]:
-    """Leaves out all items, then halves, quarters and so on."""
+    """Shortens `items` while `suffice` accepts the rest. Tries to leave out all, then halves, quarters and so on."""
     step = len(items)
     while step:
         for at in reversed(range(0, len(items), step)):
@@ -65,7 +66,7 @@ def _fewest(items: list[Item], suffice: Callable[[list[Item]], bool]) -> list[It
 
 
 def shrink(plan: Plan, fails: Callable[[Plan], bool], runs: int) -> Plan:
-    """A plan with fewer faults and calls that still fails, found in at most so many runs."""
+    """Returns a plan with fewer faults and calls that still fails. Calls `fails` at most `runs` times."""
     budget = iter(range(runs))
 
     def still_fails(smaller: Plan) -> bool:

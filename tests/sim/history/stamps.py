@@ -9,7 +9,7 @@ from collections.abc import Iterable
 SECTOR, CELL, BLOCK = 512, 2048, 4096
 CELLS_PER_BLOCK = BLOCK // CELL
 CELLS_PER_CHUNK = (64 << 20) // CELL
-ZEROS, GARBAGE = 0, -1  # in place of a stamp
+ZEROS, GARBAGE = 0, -1  # in place of a stamp: bytes that are all zero, and bytes that no write has produced
 _WIDTH = 16
 
 
@@ -27,7 +27,7 @@ def _stamp_of(data: bytes) -> int:
 
 
 def decode(cell: bytes) -> set[int]:
-    """A torn cell has several stamps."""
+    """Returns the stamps in a cell's bytes. There are several if a torn write has left sectors of different writes."""
     if (stamp := _stamp_of(cell)) != GARBAGE:
         return {stamp}
     return {_stamp_of(cell[at : at + SECTOR]) for at in range(0, len(cell), SECTOR)}
@@ -39,7 +39,7 @@ def decode_block(block: bytes) -> frozenset[int]:
 
 
 def runs(cells: Iterable[int]) -> list[range]:
-    """Joins ascending numbers into ranges."""
+    """Joins ascending numbers into ranges of consecutive ones."""
     found: list[range] = []
     for cell in cells:
         first = found.pop().start if found and found[-1].stop == cell else cell

@@ -1,4 +1,4 @@
-"""What the function of a fault works with."""
+"""Strike: the argument of each function that injects a fault."""
 
 import random
 import time
@@ -13,18 +13,18 @@ from history.plan import CHUNKSERVER, Fault
 from history.rack import Rack
 from history.workload import Workload
 
-REPORTED_WITHIN = 30  # seconds
+REPORTED_WITHIN = 30  # seconds after which Shoal must be reporting a lasting fault
 
 # A fault that needs an earlier image or backup is a generator: it prepares, yields, and is resumed when it is due.
 Prepared = Iterator[None]
 
 
 class Strike(NamedTuple):
-    """One fault on one machine. Its function returns when the fault has passed."""
+    """One fault on one machine. The function that injects the fault gets this, and returns when the fault has ended."""
 
     fault: Fault
-    name: str  # of the server or client
-    chance: random.Random  # the same numbers on all machines of the fault
+    name: str  # of the struck server or client
+    chance: random.Random  # gives the same numbers on all machines that the fault strikes
     rack: Rack
     checker: Checker
     workload: Workload
@@ -42,12 +42,12 @@ class Strike(NamedTuple):
         return [self.rack.machines[name] for name in names if name != self.name]
 
     def reached(self, condition: object = True) -> None:
-        """Counts the fault if it had an effect."""
+        """Counts this kind of fault as having taken effect, if `condition` is true."""
         if condition:
             verdict.count("faults", self.fault.kind)
 
     def wait(self) -> None:
-        """Lets the fault last, and then expects that it is reported."""
+        """Sleeps for the fault's duration. Then checks that Shoal reports a problem, if it must for such a fault."""
         fault = self.fault
         time.sleep(fault.lasts)
         if KINDS[fault.kind].reported and fault.role == CHUNKSERVER and fault.lasts >= REPORTED_WITHIN:

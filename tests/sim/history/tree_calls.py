@@ -1,4 +1,7 @@
-"""The calls that give change feeds a tree of every shape to tell of. No model follows it: any outcome is right."""
+"""The workload's calls that change a directory tree at random, to give the change feeds records of every kind.
+
+No model tracks this tree, so any outcome of a call is accepted. Only the feeds are checked against the tree.
+"""
 
 import contextlib
 import errno
@@ -14,8 +17,8 @@ from history.file_calls import Busy, Turn
 from history.plan import INNER, TREE
 from history.stamps import CELL
 
-NAMES = "uvwxyz"  # few, so that renames replace names and calls meet
-MOST_PATHS = 24  # above this, a call begins with a removal
+NAMES = "uvwxyz"  # few, so that renames often replace a name, and concurrent calls collide
+MOST_PATHS = 24  # if the tree has more paths than this, the next step is a removal
 REFUSALS = (errno.ENOENT, errno.EEXIST, errno.ENOTDIR, errno.EISDIR, errno.ENOTEMPTY, errno.EINVAL, errno.ESTALE)
 STEPS = {
     "mkdir": 3,
@@ -30,7 +33,8 @@ STEPS = {
     "remove": 2,
     "undelete": 1,
 }
-# Overwrites the file's beginning with each cell of its input.
+# The program of the writer that killed_overwrite kills. It writes each cell (2 KiB) of its input over the start of the
+# file.
 OVERWRITER = f"""
 import shoal, sys
 config, path = sys.argv[1:]
@@ -45,7 +49,7 @@ while cell := sys.stdin.buffer.read({CELL}):
 
 @contextlib.contextmanager
 def _refusable() -> Iterator[None]:
-    """The tree may have changed since it was listed."""
+    """Ignores the errors in REFUSALS, since a concurrent call may have changed the tree after it was listed."""
     try:
         yield
     except OSError as error:
@@ -59,7 +63,7 @@ def _cells(turn: Turn, count: int) -> bytes:
 
 
 def _list(fs: shoal.FileSystem) -> tuple[list[str], list[str]]:
-    """The directories, TREE and INNER first, and the regular files."""
+    """Returns the tree's directories, beginning with TREE and INNER, and its regular files."""
     directories = [TREE, INNER]
     files: list[str] = []
     for directory in directories:
@@ -83,7 +87,8 @@ def _step(turn: Turn, held: contextlib.ExitStack) -> None:
     if step in ("create", "overwrite"):
         opened = held.enter_context(fs.open(*((new, "xb") if step == "create" else (file, "r+b")), buffering=0))
         opened.write(_cells(turn, chance.randint(1, 3)))
-        chance.choice([opened.close, opened.flush, opened.sync, opened.tell])()  # or it stays open for the next steps
+        # Unless `close` is chosen, the file stays open during the next steps. `tell` stands for doing nothing.
+        chance.choice([opened.close, opened.flush, opened.sync, opened.tell])()
     elif step == "mkdir":
         fs.mkdir(new)
     elif step == "truncate":
@@ -113,7 +118,10 @@ def shuffle(turn: Turn) -> None:
 
 
 def killed_overwrite(turn: Turn) -> None:
-    """A process overwrites a file, which may then move into or out of INNER. It is killed in its next overwrite."""
+    """Starts a process that overwrites a file, and kills it during its second overwrite.
+
+    Between the two, the file may be moved into or out of INNER, a directory whose changes are followed.
+    """
     fs, chance, rack = turn.fs, turn.chance, turn.checker.rack
     path, later = (f"{chance.choice([TREE, INNER])}/overwritten-{turn.number}" for _ in range(2))
     with _refusable(), fs.open(path, "xb", buffering=0) as opened:
@@ -129,9 +137,9 @@ def killed_overwrite(turn: Turn) -> None:
             raise Busy
         with _refusable():
             fs.rename(path, later)
-        time.sleep(1)  # the feeds' reader looks at the file
+        time.sleep(1)  # gives the change feeds' reader time to read the file
         writer.stdin.write(_cells(turn, 1))
-        time.sleep(chance.uniform(0, 0.0015))  # about as long as the overwrite takes
+        time.sleep(chance.uniform(0, 0.0015))  # up to about the time that the overwrite takes
     finally:
         writer.kill()
         writer.wait()

@@ -1,4 +1,4 @@
-"""Histories that begin on the programs of an earlier release, and upgrade one server at a time."""
+"""Plans that start the servers on the programs of an earlier release, and upgrade them one at a time."""
 
 import pathlib
 import random
@@ -8,12 +8,13 @@ from history.draw import FIRST_FAULT, OTHER_CALLS, PLAIN_CALLS, draw_calls, draw
 from history.kinds import BRIEF, KINDS
 from history.plan import Fault, Plan
 
-# Every release masks these. Other faults would find the bugs that have been mended since.
+# Every release hides these faults from its clients. Other faults would only find the old release's bugs, which have
+# been fixed since.
 MASKED = ("kill", "outage", "freeze", "resets", "dead-client", "reboot", "drain", "new-policy", "new-key")
 
 
 def plan_of_upgrade(seed: int, previous: pathlib.Path) -> Plan:
-    """In half of the plans, the clients stay on the old library."""
+    """Draws a plan that upgrades from the programs in `previous`. In half of them, clients keep the old library."""
     chance = random.Random(f"{seed} upgrade")
     shape = draw_shape(chance)._replace(previous=str(previous))
     if chance.random() < 0.5:

@@ -1,4 +1,4 @@
-"""How a history reports: its counts, and the first finding, which ends it."""
+"""How a simulated run reports its result: its counters, and the first violated invariant (finding), which ends it."""
 
 import collections
 import json
@@ -23,12 +23,15 @@ def count(group: str, name: str, times: int = 1) -> None:
 
 
 def known_gap(name: str) -> None:
-    """An exception that the manual makes. It counts once in a history."""
+    """Notes that a violation was excused because the manual lists it as a known gap. Each counts once per run."""
     _counts[f"known gaps/{name}"] = 1
 
 
 def end(finding: str = "", detail: str = "") -> NoReturn:
-    """`finding` names the broken invariant, in words that stay the same while a history is shrunk."""
+    """Reports the result and exits. `finding` names the violated invariant, or is empty if the run has passed.
+
+    It must not contain details, since a shortened plan counts as the same failure only if its `finding` is equal.
+    """
     with world.time_stopped():
         say(f"FINDING {finding}: {detail}" if finding else "no finding")
         world.report(json.dumps({"finding": finding, "detail": detail, "counts": _counts}))
@@ -41,7 +44,7 @@ def expect(condition: object, finding: str, detail: str) -> None:
 
 
 def start_thread(work: Callable[[], object]) -> threading.Thread:
-    """An exception in it is a finding."""
+    """Runs `work` in a new thread. An exception from it ends the run as a failure."""
 
     def guarded() -> None:
         try:

@@ -1,4 +1,4 @@
-"""The clients of a history: they create the files, and make the calls of the plan."""
+"""The clients of a simulated run: they create the files, and make the calls of the plan."""
 
 import contextlib
 import functools
@@ -18,12 +18,16 @@ from history.rack import TIMEOUT
 from history.stamps import CELLS_PER_CHUNK
 from mount_model import MountModel
 
-LONGEST_WAIT = 30  # seconds for a read or write while faults are masked: twice what one bad server may cost
+# The most seconds that a read or write may take under faults that Shoal must hide. It is twice the delay that one bad
+# server may cause.
+LONGEST_WAIT = 30
 CALLS_END_WITHIN = 600  # seconds
-PACKED = range(12)  # the cells of a file that fits a pack
-SPARSE = [*range(8), *range(28, 36), *range(124, 132)]  # across the limit of a pack, and that of a dirty region
-OF_BATCHES = ("batch:", "copy:slot-written")  # fault points
-BATCHED_FILES = 16  # so that each server gets copies, and several at once
+PACKED = range(12)  # the 2 KiB cells of a file that is small enough to be stored in a pack
+# The 2 KiB cells of a file with data on both sides of two boundaries: 64 KiB, the largest size in a pack, and 256 KiB,
+# the size of the regions that a replica flags as being written.
+SPARSE = [*range(8), *range(28, 36), *range(124, 132)]
+OF_BATCHES = ("batch:", "copy:slot-written")  # prefixes of the fault points in batched repairs
+BATCHED_FILES = 16  # extra small files, so that each server gets several copies to make in one batch
 TWO_CHUNKS = [*range(4), *range(CELLS_PER_CHUNK, CELLS_PER_CHUNK + 4)]
 
 
@@ -42,7 +46,7 @@ class Workload:
         self._mount = MountModel(machines[0], self.rack.config, self._caches[0].of_mount if self._caches else None)
         self._followers: list[feeds.Follower] = []
         self._turns = [threading.Lock() for _ in range(WATCHER + 1 if plan.shape.feeds else CLIENTS)]
-        self.claims: set[object] = set()  # what the calls under way are changing
+        self.claims: set[object] = set()  # the files and other things that the calls in progress are changing
         self._pauses = self._guests = 0
         self._threads: list[threading.Thread] = []
 
@@ -62,7 +66,7 @@ class Workload:
                 self._connections.pop(client).close()
 
     def create_files(self) -> File:
-        """Returns the focus file, at whose holders the faults are aimed."""
+        """Creates the workload's files. Returns the focus file: the faults are aimed at the servers that hold it."""
         if self.plan.shape.distant:
             self.rack.move_clients_away()
         fs, model, code = self._connection(0), self.model, self.plan.shape.code
@@ -148,10 +152,10 @@ class Workload:
             follower.follow(turn.fs, turn.chance, 0 if index else wait)
 
     def _harm_cache(self, turn: Turn, client: int) -> None:
-        """Between two reads of the same cells, while the client runs or between two of its runs."""
+        """Damages the client's disk cache between two checked reads of the same data. May restart the client too."""
         cache, chance, cells = self._caches[client], turn.chance, turn.file.cells[:64]
         self.checker.read(turn.fs, turn.file, cells)
-        time.sleep(0.01)  # blocks are stored in the background
+        time.sleep(0.01)  # lets the client store the blocks in its disk cache, in the background
         if restarts := chance.random() < 0.4:
             self._disconnect(client)
         if chance.random() < 0.3:
@@ -161,14 +165,14 @@ class Workload:
         self.checker.read(self._connection(client), turn.file, cells)
 
     def _read_through_caches(self) -> None:
-        """Always the same cells, so that the model answers from its caches unless they were dropped."""
+        """Reads each file through the model of a mount. The ranges never change, so that its caches get hits."""
         for file in list(self.model.files):
             self.checker.read(self._mount, file, file.cells[:64])
         verdict.count("calls", "cached read")
 
     @contextlib.contextmanager
     def guest(self) -> Iterator[None]:
-        """The block has clients of its own. It counts as a call that is under way."""
+        """Wraps a block that uses clients of its own. It never runs at the same time as a disconnected() block."""
         holds_within(CALLS_END_WITHIN, lambda: not self._pauses)
         self._guests += 1
         yield
@@ -179,7 +183,7 @@ class Workload:
 
     @contextlib.contextmanager
     def disconnected(self) -> Iterator[None]:
-        """Lets the calls under way end, and leaves out those that are due meanwhile."""
+        """Waits for running calls to end, and disconnects all clients. Calls due during the block are skipped."""
         self._pauses += 1
         ended = holds_within(CALLS_END_WITHIN, self._is_idle)
         verdict.expect(ended, "endless call", f"a call has not returned for {CALLS_END_WITHIN} s")

@@ -1,4 +1,4 @@
-"""Small replicas are repaired in batches, and the servers fail in the middle of one."""
+"""Checks that no data is lost when a server fails in the middle of repairing a batch of small replicas."""
 
 import os
 import signal
@@ -11,7 +11,10 @@ FILES = 24
 
 
 def _fail_in_a_batch(role: str, point: str, power: bool) -> None:
-    """One server is killed at its third pass of the point. With `power`, all machines then lose theirs."""
+    """Kills a server when it reaches the fault point `point` for the third time during a repair, and checks all files.
+
+    With `power`, all remaining servers' machines then lose power too.
+    """
     stage = Stage(4, grace="5s")
     with stage.client() as fs:
         for number in range(FILES):

@@ -1,4 +1,4 @@
-"""The backup of the metadata that chunkservers keep, and backups to a directory."""
+"""Tests the metadata backups that chunkservers keep, and backups to a directory."""
 
 import os
 import pathlib
@@ -11,7 +11,7 @@ import world
 from support.wait import await_that
 from stage import FILE, Stage, main
 
-ROUND = 12  # seconds, in which one ends
+ROUND = 12  # seconds; long enough for one round of backups, which the cases run every 10 s
 
 
 def _stage(chunkservers: int = 3, **options: Any) -> Stage:
@@ -22,12 +22,12 @@ def _stage(chunkservers: int = 3, **options: Any) -> Stage:
 
 
 def _indexes(stage: Stage) -> dict[str, pathlib.Path]:
-    """By data directory."""
+    """Returns the index file of the metadata backup in each chunkserver data directory, by that directory's name."""
     return {path.parents[2].name: path for path in sorted(stage.folder.glob("chunkserver*/metadata/*/index"))}
 
 
 def _notes(stage: Stage) -> list[str]:
-    """Without the one on the small caps, which all cases have."""
+    """Returns the codes of `shoal health`'s notes, except TEST_HOOKS, which SHOAL_TEST_CAPS causes in every case."""
     return [note["code"] for note in stage.ask("health")["notes"] if note["code"] != "TEST_HOOKS"]
 
 
@@ -165,7 +165,7 @@ def test_outdated_backups_and_tables_are_deleted() -> None:
     stage = _stage(4, keep_unknown="60s")
     with stage.stopped(min(_indexes(stage))):
         time.sleep(ROUND)
-    for _ in range(8):  # each start makes a table
+    for _ in range(8):  # each restart makes LevelDB write a new table file
         stage.restart("metaserver")
         time.sleep(ROUND)
     assert len(_indexes(stage)) == 3
@@ -221,7 +221,7 @@ def test_a_power_cut_leaves_a_whole_backup() -> None:
     stage, chance = _stage(1, replicas=1), world.stream("cuts")
     (server,) = stage.chunkservers
     for cut in range(20):
-        stage.restart("metaserver")  # which makes and merges tables
+        stage.restart("metaserver")  # makes LevelDB write and merge tables, so the backup must change
         time.sleep(1.5)
         stage.disks[server].set_delay(0.05)
         time.sleep(0.6 + cut * 0.04)

@@ -1,4 +1,4 @@
-"""While a right copy exists, it is neither deleted, overwritten nor ignored."""
+"""Checks that Shoal never deletes, overwrites or ignores the last correct copy of some data."""
 
 import contextlib
 import os
@@ -37,14 +37,18 @@ def test_a_recall_outlives_its_source() -> None:
     stage.spawn(returning)
     while not (raised := [piece.server for piece in stage.pieces(*others) if piece.version > version]):
         time.sleep(0.002)
-    time.sleep(0.1)  # the other member has followed, but the order to the recalled one is still on its way
+    # Wait until the second remaining replica has the new version too, while the delayed order to the returning server
+    # is still on its way.
+    time.sleep(0.1)
     stage.stop(raised[0], how=signal.SIGKILL)
     await_that("it rejoins, far sooner than by a copy", lambda: returning in stage.holders())
 
 
 def test_a_chunk_that_is_replayed_late_is_no_longer_unknown() -> None:
     stage = Stage(3)
-    stage.write("/first")  # the first chunk reserves numbers, and so is synced
+    # The metaserver syncs when it reserves chunk ids for the first chunk. Get that done now, so that the record of the
+    # next chunk is unsynced.
+    stage.write("/first")
     metaserver, writer = stage.machines["metaserver"], stage.machines[stage.clients[0]]
     with stage.client(timeout=60) as fs, fs.open(FILE, "xb", buffering=0) as file:
         file.write(bytes(100_000))
@@ -163,7 +167,10 @@ def _lose_a_block_and_write_another(stage: Stage, holders: list[str]) -> None:
 
 
 def _damage_the_last_copy_in_a_power_cut() -> tuple[Stage, list[str]]:
-    """Returns the other holders, which are down."""
+    """Cuts all chunkservers' power, damages one replica, and restarts only its server, which must not serve the block.
+
+    Returns the cluster and the other two chunkservers, which are still down.
+    """
     stage = Stage(3)
     stage.write()
     last, *others = stage.chunkservers

@@ -1,4 +1,4 @@
-"""Servers that crash again and again, and run in between."""
+"""Checks that Shoal reports servers that crash again and again, although they run in between."""
 
 import signal
 import time
@@ -11,7 +11,9 @@ from stage import Stage, main
 def _keep_crashing(stage: Stage, times: int, down: float) -> None:
     stage.write()
     server = stage.holders()[0]
-    time.sleep(35)  # a replica in doubt would be left out by chance
+    # Wait until the replica is no longer flagged as being written. Otherwise a single crash could get it replaced, and
+    # the check below would pass for the wrong reason.
+    time.sleep(35)
     for _ in range(times):
         with stage.stopped(server, how=signal.SIGKILL):
             time.sleep(down)
@@ -44,14 +46,14 @@ def test_a_metaserver_that_keeps_crashing_is_reported() -> None:
     for _ in range(6):
         stage.restart("metaserver")
         await_that("clean restarts are no trouble", stage.is_well, 5)
-    time.sleep(1)  # a kill takes the events of the last moment
-    for _ in range(2):  # the count starts afresh
+    time.sleep(1)  # lets the metaserver save its events, since a kill loses the latest ones
+    for _ in range(2):  # the second round checks that crashes are counted from 0 after the warning ends
         _expect_flapping(stage, lambda: "metaserver", 0.5, "the metaserver crashes")
 
 
 def test_primaries_that_keep_crashing_are_reported() -> None:
     stage = Stage(3, standbys=2)
-    time.sleep(3)  # the standbys copy the events
+    time.sleep(3)  # lets the standbys copy the primary's event log
     _expect_flapping(stage, lambda: stage.standbys()["primary"], 1, "the primary metaserver fails")
 
 

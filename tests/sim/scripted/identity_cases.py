@@ -1,4 +1,4 @@
-"""Servers that are not where the others believe: cloned, moved, removed or just stopped."""
+"""Tests servers that are not where the rest of the cluster believes: cloned, moved, removed or just stopped."""
 
 import signal
 import subprocess
@@ -71,7 +71,8 @@ def test_a_standby_that_has_just_stopped_does_not_count_for_safe_to_stop() -> No
 def test_a_cloned_chunkserver_that_registers_first_is_refused() -> None:
     stage, server = Stage(3), "chunkserver-1"
     image = stage.image_of(server)
-    with stage.reconfigured(server, "meta", "10.0.0.99"):  # it serves, but does not find the metaserver
+    with stage.reconfigured(server, "meta", "10.0.0.99"):
+        # With this wrong metaserver address, the original runs but can't register, so its clone registers first.
         time.sleep(2)
         clone = stage.start_clone(server, "clone", image, f"--advertise={stage.address(server)}")
         await_that("the clone has exited", lambda: not world.is_running(clone.pid), 20)

@@ -1,4 +1,4 @@
-"""Copies of the metadata, by backups and by standbys, are whole though writes go on and machines fail."""
+"""Checks that metadata backups and a standby's copy are complete, although writes go on and machines fail meanwhile."""
 
 import shutil
 import signal
@@ -46,7 +46,9 @@ def test_a_standby_that_copies_follows_the_log() -> None:
     names = [f"/{number}" for number in range(20)]
     for name in names:
         stage.write(name, 100)
-    for number in range(60):  # more than the rate alone lets it copy in this test
+    # Add 2.4 MB of metadata. At the copy rate of 1 KiB/s alone, a standby could not copy that before the loop below
+    # gives up.
+    for number in range(60):
         stage.write(f"/large{number}", 100)
         with stage.client() as fs:
             fs.setxattr(f"/large{number}", "user.large", bytes(40_000))
@@ -58,7 +60,9 @@ def test_a_standby_that_copies_follows_the_log() -> None:
     with stage.client() as fs:
         while stage.log(joiner).count("the metadata is copied") == copies:
             name = chance.choice(names)
-            fs.setxattr(name, "user.large", bytes(40_000))  # more than one answer has of the log
+            # This change is larger than the 16 KiB of log that fit into one response to the standby under
+            # SHOAL_TEST_CAPS.
+            fs.setxattr(name, "user.large", bytes(40_000))
             fs.removexattr(name, "user.large")
             fs.remove(name)
             del stage.contents[name]

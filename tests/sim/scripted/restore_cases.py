@@ -1,4 +1,4 @@
-"""A restore of the metadata gives up no right copy."""
+"""Checks that restoring the metadata from a backup loses no correct copy of a chunk."""
 
 import contextlib
 import errno
@@ -33,7 +33,10 @@ def _expect_newer_bytes_adopted(stage: Stage) -> None:
 
 
 def _miss_a_write(stage: Stage) -> tuple[list[str], dict[str, bytes]]:
-    """Returns the two servers that have the write, and the contents before it."""
+    """Backs the metadata up, rewrites the file while only two chunkservers run, and stops the metaserver.
+
+    Returns those two chunkservers, and the files' contents before that write.
+    """
     stage.write()
     stage.must("meta", "backup", BACKUP)
     old, current = dict(stage.contents), stage.holders()[:2]
@@ -134,7 +137,10 @@ def test_removing_a_server_says_that_a_backup_is_weakened() -> None:
 def _write_after_a_backup_of_a_shared_chunk(
     stage: Stage, clock_jump: float = 0, back_up: Callable[[], None] | None = None
 ) -> dict[str, bytes]:
-    """Returns the contents in the backup."""
+    """Backs up a file whose chunk a snapshot has used, and then rewrites it, which replaces that chunk with a new one.
+
+    Returns the files' contents at the time of the backup.
+    """
     stage.must("mkdir", "shoal:/d")
     stage.write("/d/file")
     saved = dict(stage.contents)

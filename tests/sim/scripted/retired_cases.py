@@ -1,4 +1,4 @@
-"""A copy that has left its chunk is kept, and recalled, for as long as the chunk may need it."""
+"""Checks that a replica that has left its chunk's record is kept, and used again, as long as the chunk may need it."""
 
 import os
 import time
@@ -7,7 +7,7 @@ from support.wait import await_that
 from history.stamps import BLOCK
 from stage import FILE, Stage, main
 
-TABLE = 3 * BLOCK  # in a replica file
+TABLE = 3 * BLOCK  # the offset of the checksum table in a replica file
 
 
 def _await_copies_on_disks(stage: Stage, count: int) -> None:

@@ -1,4 +1,4 @@
-"""While enough servers work, calls succeed, and Shoal says what is true."""
+"""Checks that calls succeed while enough servers work, and that Shoal's reports about faulty servers are true."""
 
 import contextlib
 import itertools
@@ -39,7 +39,9 @@ def test_a_slow_link_is_left_out_while_its_server_has_much_to_report() -> None:
             fs.remove(f"/{number}")
     time.sleep(30)
     with stage.stopped(slow), stage.unplugged(slow):
-        stage.disks[slow] = image  # no recovery settles the doubts about its replicas
+        # The image has replicas of deleted files that may lack writes. No recovery will check them, so the server keeps
+        # reporting them.
+        stage.disks[slow] = image
     time.sleep(2)
     for name, other in stage.machines.items():
         if name != slow:
@@ -94,7 +96,7 @@ def test_a_clone_waits_for_a_file_that_is_renamed_inside_it() -> None:
         for path in paths:
             with fs.open(path, "xb", buffering=0) as file:
                 file.write(b"unsynced")
-    with stage.client() as fs:  # the writer is gone, so the clone need not fence it
+    with stage.client() as fs:  # a new client: the writer is gone, so the clone need not lock it out
         on_server = {stage.holders(path)[0]: path for path in paths}
         for server, name in zip(stage.chunkservers, ("first", "deep/second"), strict=True):
             fs.rename(on_server[server], f"/tree/{name}")
@@ -140,7 +142,8 @@ def test_stat_and_why_tell_of_servers_that_have_not_reported() -> None:
     for number in range(50):
         stage.write(f"/{number}")
     stage.stop("chunkserver-1")
-    (stage.disks["chunkserver-1"].path / "index").unlink(missing_ok=True)  # it reads all headers before it reports
+    # Without its index, the server must read the header of every replica before it can report them.
+    (stage.disks["chunkserver-1"].path / "index").unlink(missing_ok=True)
     stage.disks["chunkserver-1"].set_delay(0.2)
     stage.start("chunkserver-1")
     time.sleep(2)
@@ -229,7 +232,8 @@ def test_a_restore_blames_only_the_server_that_is_down() -> None:
     stage.restore(backup)
     stage.start("metaserver")
     time.sleep(10)
-    said = stage.shoal("health").stdout.partition("Note:")[0]  # each server has small caps
+    # Cut off the notes, since the one about SHOAL_TEST_CAPS names every server.
+    said = stage.shoal("health").stdout.partition("Note:")[0]
     assert {server for server in stage.chunkservers if server in said} == {"chunkserver-1"}, said
     assert "NO_SERVERS" not in said, said
     assert stage.shoal("health", "CHUNKS_LOST").returncode == 4
@@ -290,10 +294,11 @@ def test_a_read_only_metaserver_does_not_spin_on_the_lease_of_a_client_that_has_
 def test_a_metaserver_that_cannot_write_still_reports_and_logs_little() -> None:
     stage = Stage(3)
     stage.write()
-    with stage.stopped("chunkserver-1"), stage.client() as fs:  # so that the report looks at the chunk
+    # Stop a chunkserver, so that the chunk lacks a replica and the reports below have to read its record.
+    with stage.stopped("chunkserver-1"), stage.client() as fs:
         stage.disks["metaserver"].fail(world.Calls.WRITE)
         with contextlib.suppress(OSError):
-            fs.clone(FILE, "/clone")  # changes the chunk's record, in memory only
+            fs.clone(FILE, "/clone")  # changes the chunk's record, but only in memory, as the disk fails
         assert "READ_ONLY" in [check["code"] for check in stage.ask("health")["checks"]]
         for command in (["status"], ["fsck"], ["why", f"shoal:{FILE}"]):
             assert "error" not in stage.ask(*command), command
@@ -306,7 +311,8 @@ def test_free_space_does_not_end_what_only_a_restart_ends() -> None:
     stage.write()
     with stage.client() as fs, fs.open(FILE, "r+b", buffering=0) as file:
         stage.disks["metaserver"].fill()
-        assert not all(stage.operate("snapshot", "create", "shoal:/", f"s{n}") for n in range(50))  # a block has room
+        # Make many changes, since the first ones still fit into disk blocks that are already allocated.
+        assert not all(stage.operate("snapshot", "create", "shoal:/", f"s{n}") for n in range(50))
         time.sleep(3)
         stage.disks["metaserver"].heal()
         time.sleep(3)
@@ -342,9 +348,11 @@ def test_a_machine_remembers_a_standby_that_has_become_the_only_metaserver() -> 
     stage.must("meta", "standby", "disable")
     stage.stop("metaserver", "metaserver-3")
     time.sleep(5)
-    memory.write_text(learned)  # as on a machine that was not looking
+    # Put the old list of metaservers back, as on a machine that has not seen the standbys being disabled.
+    memory.write_text(learned)
     stage.must("ls", "--meta", stage.address("metaserver-2"), "shoal:/")
-    for _ in range(2):  # neither that command nor a client may erase what the machine has learned
+    # Read twice: neither `ls --meta` nor the first reader may erase the machine's list of known metaservers.
+    for _ in range(2):
         assert stage.is_readable()
 
 

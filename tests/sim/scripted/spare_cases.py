@@ -1,4 +1,4 @@
-"""Chunks that a distant client gets before it makes their files."""
+"""Tests spare chunks, which a client far from the metaserver gets in advance, for the files that it will create."""
 
 import os
 import time
@@ -8,11 +8,11 @@ import world
 from support.wait import await_that
 from stage import Stage, main
 
-TRIP = 0.05  # seconds to the metaserver and back
+TRIP = 0.05  # seconds for a round trip from the client to the metaserver
 
 
 def _make(stage: Stage, fs: shoal.FileSystem, folder: str, files: int, sync: bool = True) -> float:
-    """Returns the round trips to the metaserver for each."""
+    """Creates `files` small files. Returns the average time per file, in round trips to the metaserver."""
     begin = world.now()
     for _ in range(files):
         path = f"{folder}/{len(stage.contents)}"

@@ -1,4 +1,7 @@
-"""The cluster of a scripted case. Such a case keeps a finding, since a seed holds for one build only."""
+"""The cluster for scripted simulator tests.
+
+Such a test keeps a bug that the random run has found as a regression test, since a seed repeats it on one build only.
+"""
 
 import contextlib
 import os
@@ -21,14 +24,14 @@ class Stage(Rack):
     def __init__(
         self, chunkservers: int, replicas: int = 3, two_disks: bool = False, standbys: int = 0, **metaserver: str
     ) -> None:
-        """`metaserver`: its settings, with underscores for hyphens."""
+        """Creates and starts the cluster. Other keywords are metaserver settings, with underscores for hyphens."""
         settings = {name.replace("_", "-"): value for name, value in metaserver.items()}
         both = {METASERVER: settings, CHUNKSERVER: {"scrub-rate": "0"}}
         shape = Shape(1 + standbys, chunkservers, "", both, {}, two_disks)
         super().__init__(pathlib.Path(sys.argv[1]), shape)
         self.create(replicas=replicas)
-        self.contents: dict[str, bytes] = {}  # of the last write that has succeeded
-        self.kept_open: list[object] = []  # files that must not be closed, and so synced, before the end
+        self.contents: dict[str, bytes] = {}  # by path: what the file must contain, from its last successful write
+        self.kept_open: list[object] = []  # files and clients to keep open until the end, since closing would sync them
 
     @contextlib.contextmanager
     def client(self, timeout: int = 10, **options: object) -> Iterator[shoal.FileSystem]:
@@ -47,13 +50,13 @@ class Stage(Rack):
         self.contents[path] = data
 
     def overwrite(self, size: int) -> None:
-        """The first bytes of FILE."""
+        """Overwrites the first `size` bytes of FILE with random data."""
         rest = self.contents[FILE][size:]
         self.write(size=size)
         self.contents[FILE] += rest
 
     def flip(self, server: str, block: int) -> None:
-        """A bit of the only piece that the server has."""
+        """Flips a bit in this block of the server's replica or part. The server must hold exactly one."""
         (piece,) = self.pieces(server)
         self.disks[server].rot(piece.path, piece.offset + block * BLOCK, bytes([piece.blocks[block][0] ^ 1]))
 
@@ -67,7 +70,7 @@ class Stage(Rack):
         assert self.operate(*words), words
 
     def restore(self, backup: str) -> None:
-        """The metaserver must be stopped."""
+        """Restores the metadata from `backup`. The metaserver must be stopped."""
         self.must("meta", "restore", backup, "--to", str(self.disks["metaserver"].path), "--move-aside")
 
     def holders(self, path: str = FILE) -> list[str]:
@@ -75,14 +78,14 @@ class Stage(Rack):
         return [piece["name"] for piece in chunk.get("parts") or chunk["replicas"]]
 
     def await_replacement(self, server: str) -> list[str]:
-        """Returns the new holders of FILE."""
+        """Waits until another chunkserver has replaced `server` as a holder of FILE. Returns the new holders."""
         wanted = len(self.holders())
         await_that(f"{server} is replaced", lambda: len(now := self.holders()) == wanted and server not in now)
         return self.holders()
 
 
 def main(names: Mapping[str, Any]) -> None:
-    """Runs the function `test_CASE` of a script, whose globals() these are."""
+    """Runs the function test_CASE from `names`, a script's globals(). CASE is the second command-line argument."""
     case: Callable[[], None] = names[f"test_{sys.argv[2]}"]
     verdict.start_thread(case).join()
     verdict.end()

@@ -1,4 +1,4 @@
-"""New pieces replace a chunk's old ones only if their servers still have them when the slowest is finished."""
+"""Checks that new replicas or parts replace a chunk's old ones only if they still exist when the slowest is done."""
 
 import contextlib
 import signal
@@ -13,7 +13,10 @@ from stage import FILE, Stage, main
 
 @contextlib.contextmanager
 def _rolling_back_the_fast_servers(stage: Stage) -> Iterator[None]:
-    """The block begins the work. Two servers finish their pieces, and lose them while the third is still at it."""
+    """Wraps a block that starts making new replicas or parts of a chunk on three chunkservers.
+
+    One server's syncs hang. The other two finish, and then lose their new files by going back to earlier disk images.
+    """
     slow, *fast = stage.chunkservers
     images = {server: stage.image_of(server) for server in fast}
     stage.disks[slow].hang(world.Calls.SYNC)
@@ -24,7 +27,7 @@ def _rolling_back_the_fast_servers(stage: Stage) -> Iterator[None]:
         for server, image in images.items():
             with stage.unplugged(server):
                 stage.disks[server] = image
-    time.sleep(1)  # for their inventories
+    time.sleep(1)  # lets the restarted servers report which replicas and parts they have
 
 
 def _expect_all_pieces(stage: Stage, count: int) -> None:
@@ -40,7 +43,9 @@ def test_a_private_copy_outlives_servers_that_lose_it_early() -> None:
     stage.must("clone", f"shoal:{FILE}", "shoal:/clone")
     with _rolling_back_the_fast_servers(stage):
         truncation = verdict.start_thread(lambda: stage.connect(stage.clients[0], 120).truncate(FILE, 50_000))
-    with stage.stopped(slow := stage.chunkservers[0], how=signal.SIGKILL):  # two copies would be enough
+    # Make the slow server's copy fail. The other two would be enough to go on with, so the metaserver must notice that
+    # they are lost.
+    with stage.stopped(slow := stage.chunkservers[0], how=signal.SIGKILL):
         stage.disks[slow].heal()
     truncation.join()
     stage.contents[FILE] = stage.contents[FILE][:50_000]

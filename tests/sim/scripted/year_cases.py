@@ -1,4 +1,4 @@
-"""What befalls a cluster now and then: power cuts, new and failing disks, and machines that half work."""
+"""Tests what a cluster meets now and then: power cuts, new and failing disks, and machines that half work."""
 
 import contextlib
 import errno
@@ -17,7 +17,10 @@ from stage import FILE, Stage, main
 
 
 def _tear_unsynced(stage: Stage) -> None:
-    """Leaves all chunkservers down: the first without a valid state page, the others with a torn block."""
+    """Writes FILE without syncing, kills all chunkservers, and damages the replicas as a power cut could.
+
+    The first replica loses both state pages (its mutable metadata), and each other one gets a torn block.
+    """
     data = os.urandom(300_000)
     fs = stage.connect(stage.clients[0])
     writer = fs.open(FILE, "xb", buffering=0)
@@ -264,7 +267,7 @@ def test_a_truncation_that_finds_its_chunk_lost_ends() -> None:
 
 
 def _copy_beneath(disk: world.Disk) -> None:
-    """Leaves it unmounted."""
+    """Unmounts the disk and copies its files into the directory beneath its mount point. The disk stays unmounted."""
     disk.detach()
     subprocess.run(["cp", "-aT", "--sparse=always", disk.contents, disk.path], check=True)
 
@@ -465,10 +468,10 @@ def test_a_server_that_stalls_just_after_its_return_is_left_out() -> None:
     others = [other for other in stage.machines.values() if other is not bad]
     world.partition([bad], others)
     files[0].write(b"x")
-    files[0].flush()  # the client reports that it is late
+    files[0].flush()  # times out on the cut-off server, which the client then reports as slow
     world.heal_network()
     await_that("it is back", stage.is_well)
-    time.sleep(3)  # for a stream that is under way
+    time.sleep(3)  # lets a probe that is streaming test data to the server finish
     for other in others:
         world.set_link(other, bad, stall_after=2_000_000)
     files[1].write(b"x" * (8 << 20))
@@ -477,7 +480,7 @@ def test_a_server_that_stalls_just_after_its_return_is_left_out() -> None:
 
 def test_a_writer_waits_for_no_more_copies_than_it_needs() -> None:
     stage = Stage(5, grace="1s", copy_rate="100KiB/s")
-    stage.write(size=3 << 20)  # 30 s for a copy, so the request is repeated
+    stage.write(size=3 << 20)  # a repair copy takes 30 s, so the writer below has to repeat its request
     stage.stop(*stage.holders()[:2], how=signal.SIGKILL)
     time.sleep(8)
     with stage.client(timeout=40) as fs, fs.open(FILE, "r+b", buffering=0) as file:
@@ -534,7 +537,9 @@ def test_a_shared_chunk_is_copied_elsewhere_when_a_disk_has_just_filled_up() -> 
     stage.write()
     stage.must("snapshot", "create", "shoal:/", "before")
     for server in stage.chunkservers:
-        stage.disks[server].leave_free(300 << 20)  # so little that clients buffer no writes, which they would repeat
+        # Leave so little space that clients don't buffer writes. They would retry a buffered write, and so hide its
+        # failure.
+        stage.disks[server].leave_free(300 << 20)
     time.sleep(5)
     stage.disks[stage.holders()[0]].fill()
     stage.write()
@@ -568,7 +573,8 @@ def test_a_suspect_replica_that_was_missing_on_another_disk_is_not_taken_for_goo
     stage.write("/later")
     time.sleep(5)
     others = "chunkserver-2", "chunkserver-3"
-    with stage.frozen(others[0]), stage.frozen(others[1]):  # so the recovery that replaces the missing replica waits
+    # Freeze the other two servers, so that the recovery that would replace the missing replica can't finish.
+    with stage.frozen(others[0]), stage.frozen(others[1]):
         for disk in (without, old):
             with stage.stopped(server, how=signal.SIGKILL), stage.unplugged(server):
                 stage.disks[server] = disk
@@ -583,12 +589,16 @@ def test_a_suspect_replica_that_was_missing_on_another_disk_is_not_taken_for_goo
 
 
 def _repair_from_a_hung_disk(hangs_after: float) -> tuple[Stage, list[str]]:
-    """The other two holders are down, and the first of them is given up after 15 s. Returns when the copy is made."""
+    """Makes Shoal repair a chunk from a server whose disk hangs, while the chunk's other two holders are stopped.
+
+    The disk hangs `hangs_after` seconds after the first holder stops, and the repair begins when that one's grace
+    period of 15 s ends. Returns the cluster and the three original holders, the hung one first, once the copy exists.
+    """
     stage = Stage(4, grace="15s", disk_timeout="5s")
     stage.write(size=10_000)
     hung, gone, away = holders = stage.holders()
     (spare,) = set(stage.chunkservers) - set(holders)
-    time.sleep(60)  # the replicas become clean
+    time.sleep(60)  # until the replicas are no longer flagged as being written
     assert stage.is_readable()
     stage.stop(gone)
     time.sleep(hangs_after)
@@ -620,7 +630,7 @@ def test_a_moved_copy_is_kept_when_its_source_dies_before_it_is_taken_in() -> No
     stage.write(size=10_000)
     (source,) = stage.holders()
     (target,) = set(stage.chunkservers) - {source}
-    time.sleep(60)  # the replica becomes clean
+    time.sleep(60)  # until the replica is no longer flagged as being written
     assert stage.is_readable()
     stage.disks[source].hang()
     stage.must("drain", source)

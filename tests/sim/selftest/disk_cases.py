@@ -1,4 +1,4 @@
-"""A scenario that checks disk faults and power cuts."""
+"""Runs inside the simulator, and checks that its disk faults and power cuts do what they should."""
 
 import contextlib
 import errno

@@ -1,4 +1,4 @@
-"""Sockets, epoll, threads and processes. These cases must pass both on Linux and in the simulator."""
+"""Checks that simulated sockets, epoll, threads and processes behave as on Linux: these cases must pass on both."""
 
 import errno
 import fcntl
@@ -20,7 +20,7 @@ PATIENCE = 60  # seconds
 
 
 def events(end: socket.socket, awaited: int) -> int:
-    """All that are ready, once the awaited one is."""
+    """Waits until the socket has the poll event `awaited`, and returns all events that it then has."""
     poller = select.poll()
     poller.register(end, awaited)
     assert poller.poll(PATIENCE * 1000)

@@ -1,4 +1,4 @@
-"""A scenario that checks the faults of networks, machines and processes."""
+"""Runs inside the simulator, and checks that its faults of networks, machines and processes do what they should."""
 
 import fcntl
 import os
