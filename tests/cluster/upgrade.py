@@ -1,14 +1,13 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""Upgrades a cluster under programs at work: upgrade.py OLD NEW
+"""Upgrades a cluster while programs use it: upgrade.py OLD NEW
 
-OLD and NEW are folders with the programs of two versions. Three chunkservers, a metaserver and a mount begin with the
-old ones. Then one after the other is restarted with the new ones, in the order of docs/admin/upgrades.md and in the
-reverse one. After each step a mount of either version reads what all have written so far, and writes; meanwhile two
-programs, in the mount that is there from the beginning to the end and in one of the new version, write and check
-without a pause. No call may fail, and nothing may be missing.
+OLD and NEW are folders with the programs of two versions. A metaserver and three chunkservers start with the old
+version, and are restarted with the new one in turn: once with the metaserver first, and once with it last. After each
+step, a new mount of each version writes a file, and reads the files of all earlier steps. Meanwhile two programs write
+and verify files without a pause, one in an old mount and one in a new mount. No call may fail, and no data may be lost.
 
-If OLD has no snapshots or no quotas by owner, upgrade_features.py follows. If it has client keys, but none for
-monitors, upgrade_keys.py does.
+If OLD lacks snapshots or quotas by owner, the checks of upgrade_features.py follow. If OLD has client keys, but no
+--monitor keys, those of upgrade_keys.py do.
 """
 import contextlib
 import multiprocessing
@@ -33,8 +32,11 @@ BLOCK = 64 << 10
 
 
 class Work:
-    """Writes small files and in one large one that stays open, and reads them again. In a process of its own: one that
-    has files open there can't start a server, as that closes the files, which may wait for that server."""
+    """A workload that writes small files, and blocks of one large file that stays open, and verifies them.
+
+    It runs in a process of its own. If the test's process had files open in a mount, starting a server would close them
+    in the child process, and that close could wait for the very server that is being started.
+    """
 
     def __init__(self, folder: pathlib.Path) -> None:
         self.folder = folder
@@ -84,7 +86,7 @@ class Work:
         assert (self.folder / name).read_bytes() == self.files[name], f"{name} is wrong"
 
     def go_on(self) -> None:
-        """Returns when more has been done."""
+        """Waits until the workload has done ten more rounds. Raises AssertionError if it has failed."""
         wanted = self.progress.value + 10
         await_that(f"{self.folder} goes on", lambda: self.told.poll() or self.progress.value >= wanted, 60)
         if self.told.poll():
@@ -97,7 +99,7 @@ class Work:
         assert not error, error
 
     def verify(self, root: pathlib.Path) -> None:
-        """All of it, through another mount."""
+        """Checks everything that the workload has written, by reading it through another mount, at `root`."""
         folder = root / self.folder.name
         for name, content in self.files.items():
             assert (folder / name).read_bytes() == content, f"{folder / name} is wrong"
@@ -107,7 +109,8 @@ class Work:
 
 
 def look(mixed: Mixed, written: dict[str, bytes]) -> None:
-    """New mounts of both versions write, and read what all mounts have written so far."""
+    """Makes a new mount of each version. Each writes a file, adds it to `written`, and checks all files in `written`.
+    """
     roots = {version: mixed.mount(version, shared=True) for version in mixed.versions}
     for root in roots.values():
         written[root.name] = os.urandom(300_000)
@@ -136,7 +139,7 @@ def upgrade(mixed: Mixed, order: list[str]) -> None:
         work.end()
     print(f"  the longest round took {max(work.longest for work in works):.1f} s", flush=True)
     for version, root in staying.items():
-        expect(version.shoal("umount", str(root)))  # writes out what it has
+        expect(version.shoal("umount", str(root)))  # flushes the mount's buffered writes
     for version in mixed.versions:
         for work in works:
             root = mixed.mount(version, shared=True)
@@ -147,7 +150,7 @@ def upgrade(mixed: Mixed, order: list[str]) -> None:
 
 @contextlib.contextmanager
 def stage(title: str) -> Iterator[pathlib.Path]:
-    """Gives a folder, which stays after a failure."""
+    """Prints `title`, and yields a temporary folder, which is removed only if the block succeeds."""
     print(title, flush=True)
     folder = pathlib.Path(tempfile.mkdtemp(prefix="shoal-upgrade-"))
     try:
@@ -162,7 +165,8 @@ def main() -> None:
     if len(sys.argv) != 3:
         sys.exit(__doc__)
     if os.geteuid() == 0 and "SHOAL_ALONE" not in os.environ:
-        # Other programs' mount namespaces would keep copies of the mounts, which then never end.
+        # Run in a private mount namespace. Otherwise, namespaces that other programs create would keep copies of the
+        # test's mounts, and the mounts' processes would never exit.
         os.environ["SHOAL_ALONE"] = "yes"
         os.execvp("unshare", ["unshare", "--mount", "--propagation", "private", sys.executable, *sys.argv])
     versions = {"old": pathlib.Path(sys.argv[1]).resolve(), "new": pathlib.Path(sys.argv[2]).resolve()}

@@ -1,7 +1,7 @@
-"""For upgrade.py: what old programs do in a cluster with features that they lack.
+"""Part of upgrade.py: checks what old programs do in a cluster that uses features which they lack.
 
-run() is for those without trash, quotas, clones and snapshots. run_owners() is for those that have these, but no
-quotas by owner and no daily snapshots.
+run() is for old versions without trash, quotas, clones and snapshots. run_owners() is for versions that have these, but
+no quotas by owner and no daily snapshots.
 """
 
 import errno
@@ -23,19 +23,25 @@ FIRST_USES = ["trash on shoal:/", "quota set shoal:/ --size 1TB", *SHARING]
 
 
 def expect(done: subprocess.CompletedProcess[str], *refusals: str) -> str:
-    """Success, or a failure with one of these texts."""
+    """Asserts that a command has succeeded or, given `refusals`, has failed with one of them. Returns its output."""
     good = done.returncode > 0 and any(text in done.stdout for text in refusals) if refusals else done.returncode == 0
     assert good, f"{done.args}: exit status {done.returncode}, expected {refusals or 'success'}\n{done.stdout}"
     return done.stdout
 
 
 def is_first_release(programs: pathlib.Path) -> bool:
-    """That one has no standbys, and refuses a data directory with packs."""
+    """Returns whether `programs` are of Shoal's first release.
+
+    That release has no standby metaservers, and refuses a data directory in which small replicas share a file (a pack).
+    """
     return b"meta standby" not in subprocess.run([programs / "shoal", "--help"], capture_output=True).stdout
 
 
 class Mixed:
-    """One development cluster, as the programs of either version see it. It begins old, with one file."""
+    """One development cluster that the programs of two versions can run, through `old` and `new`.
+
+    It starts with the old servers, and has one file, shoal:/file.
+    """
 
     def __init__(self, folder: pathlib.Path, versions: dict[str, pathlib.Path], *shape: int) -> None:
         self.folder = folder
@@ -60,7 +66,10 @@ class Mixed:
             await_that(f"all is well with {server}", self.new.is_whole)
 
     def mount(self, version: Cluster, shared: bool = False) -> pathlib.Path:
-        """`shared`: it may share a process with other mounts, as by default."""
+        """Mounts the cluster with the programs of `version`, and returns the mount point.
+
+        A mount of the new version gets a process of its own unless `shared` is set.
+        """
         at = self.folder / f"mount-{len(self.mounts)}"
         at.mkdir()
         own = ["-o", "nosharecache"] if version is self.new and not shared else []
@@ -88,7 +97,7 @@ def old_chunkservers(mixed: Mixed) -> None:
 
 
 def old_mount(mixed: Mixed, make_work: Callable[[pathlib.Path], Any]) -> None:
-    """One chunkserver is still old."""
+    """Checks that an old mount changes no snapshot or clone, and obeys quotas. One chunkserver is still old, too."""
     new = mixed.new
     old_root, new_root = mixed.mount(mixed.old), mixed.mount(new)
     work = make_work(old_root / "work")
@@ -148,7 +157,8 @@ def old_metaservers(mixed: Mixed) -> None:
     new.stop("metaserver-3")
     for command in FIRST_USES:
         expect(new.shoal(*command.split()))
-    old.start("metaserver-3", seconds=3)  # its own metadata does not have the features yet
+    # The old version still starts, since this standby's copy of the metadata does not use the new features yet.
+    old.start("metaserver-3", seconds=3)
     assert not holds_within(5, new.is_whole), "an old standby has rejoined, and could take over"
     mixed.change(new, "metaserver-3")
     new.stop("metaserver-3")
@@ -224,7 +234,11 @@ def old_command_keeps_counts(mixed: Mixed) -> None:
 
 
 def expect_no_borrowed_credit(folder: pathlib.Path) -> None:
-    """An old mount has one purse for all its users. One who has no room keeps trying beside another's streams."""
+    """Checks that a user with a quota of 0 can't write anything while another user writes large files.
+
+    An old mount keeps one pool of quota credit for all its users, so the first user could spend the second one's
+    credit.
+    """
     streams = "for n in 1 2 3 4; do dd if=/dev/zero of=$n bs=1M count=40 status=none & done; wait; touch done"
     trying = "until [ -e done ]; do echo 1 2>/dev/null || true; done >> refused"
     with subprocess.Popen([*as_member(USERS[1]), "sh", "-c", trying], cwd=folder):

@@ -1,4 +1,4 @@
-"""For upgrade.py: what programs that know neither --root-squash nor --monitor do with such keys."""
+"""Part of upgrade.py: checks how old programs treat --root-squash and --monitor keys, which they do not know."""
 
 import pathlib
 import subprocess
@@ -33,7 +33,8 @@ def run(folder: pathlib.Path, versions: dict[str, pathlib.Path]) -> None:
         mixed.change(old, *new.chunkservers)
         expect(new.shoal("key", "client", "early", "--root-squash"), "is too old for --root-squash")
         read = [str(new.programs / "shoal"), "cat", "shoal:/file", config, f"--key={folder}/--root-squash"]
-        with subprocess.Popen(read, stdout=subprocess.PIPE) as reader:  # it waits for an upgraded chunkserver
+        # Old chunkservers refuse the key, so the reader waits until it is killed.
+        with subprocess.Popen(read, stdout=subprocess.PIPE) as reader:
             await_that("all refuse", lambda: all("upgrade this server" in new.log(one) for one in new.chunkservers))
             reader.kill()
             assert reader.communicate()[0] == b""

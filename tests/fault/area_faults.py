@@ -1,6 +1,7 @@
-"""Snapshots beside a silent mount, quotas across a take-over, and trash in a full cluster.
+"""Tests snapshots, quotas and trash under faults.
 
-SHOAL_MOUNTER names another release's `shoal` for the silent mount.
+The cases are snapshots while a mount is frozen or cut off, quotas across a metaserver takeover, and the trash in a full
+cluster and after a restore. SHOAL_MOUNTER can name another release's `shoal` for the frozen or cut-off mount.
 """
 
 import contextlib
@@ -29,7 +30,11 @@ PATIENCE = 120  # seconds
 
 
 def overwrite(path: pathlib.Path, flags: int, working: pathlib.Path) -> tuple[int, str]:
-    """Each block once, so that none hides a loss, while `working` exists. Gives their number, and the error."""
+    """Overwrites the file block by block, each block only once, so that no later write hides a lost one.
+
+    Creates `working` after 20 blocks, and stops when the test removes it. Returns the number of blocks written, and the
+    error message or "".
+    """
     done = 0
     try:
         with open(os.open(path, os.O_WRONLY | flags), "wb", buffering=0) as file:
@@ -40,7 +45,7 @@ def overwrite(path: pathlib.Path, flags: int, working: pathlib.Path) -> tuple[in
                     os.fsync(file.fileno())
                 if done == 20:
                     working.touch()
-                time.sleep(0.01)  # the blocks must outlast the fault
+                time.sleep(0.01)  # write slowly, so that the file's blocks last until the fault is over
             os.fsync(file.fileno())
     except OSError as error:
         return done, str(error)
@@ -48,7 +53,10 @@ def overwrite(path: pathlib.Path, flags: int, working: pathlib.Path) -> tuple[in
 
 
 def fill(stem: pathlib.Path, by_size: bool, started: pathlib.Path) -> int:
-    """How many blocks or files were accepted before EDQUOT. The fsync and close after it must succeed."""
+    """Writes blocks (if `by_size`) or creates files until EDQUOT, and returns how many were accepted.
+
+    The fsync and close after EDQUOT must succeed.
+    """
     with open(stem, "wb", buffering=0) as file:
         for done in itertools.count():
             try:
@@ -62,7 +70,7 @@ def fill(stem: pathlib.Path, by_size: bool, started: pathlib.Path) -> int:
             if done == 10:
                 started.touch()
             if started.exists():
-                time.sleep(0.05)  # the room must last until the primary is dead
+                time.sleep(0.05)  # slow down, so that the quota is not used up before the primary metaserver is killed
         os.fsync(file.fileno())
     return done
 
@@ -93,7 +101,11 @@ class AreaFaults(unittest.TestCase):
         return at
 
     def pool(self, size: int) -> ProcessPoolExecutor:
-        """The test itself keeps nothing open in a mount: starting a program would wait for it."""
+        """Returns a pool of processes that do the test's file I/O.
+
+        The test's own process must keep no file open in a mount: starting a program closes the descriptor in the child,
+        and that close would hang while the mount is frozen.
+        """
         pool = ProcessPoolExecutor(size)
         self.addCleanup(pool.shutdown, wait=False)
         return pool
@@ -205,7 +217,8 @@ class AreaFaults(unittest.TestCase):
         self.shoal("undelete", "shoal:/f")
         self.cluster.stop("metaserver")
         self.assertTrue(holds_within(60, lambda: time.monotonic() > expiry))
-        restoring = time.monotonic()  # the time counts from before the restore's syncs
+        # Take the time first, since the trash's retention restarts before the restore has synced and returned.
+        restoring = time.monotonic()
         self.shoal("meta", "restore", backup, "--to", str(self.cluster.folder / "metaserver"), "--move-aside")
         self.restart("metaserver")
         self.assertTrue(holds_within(60, lambda: not json.loads(self.shoal("trash", "list", "shoal:/", "--json"))["entries"]))

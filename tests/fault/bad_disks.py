@@ -1,6 +1,6 @@
-"""Disks that turn read-only or run out of something, on real ext4 and tmpfs.
+"""Tests servers whose disks turn read-only, or run out of space or inodes, on real ext4 and tmpfs.
 
-One of three costs nothing. Where more are short, a write fails or its bytes are stored.
+One bad disk among three must cause no error. With more bad disks, each write must either fail or be stored.
 """
 import contextlib
 import errno
@@ -21,7 +21,7 @@ from support.wait import holds_within
 SHOAL = PROGRAMS / "shoal"
 MIB = 1 << 20
 ALL = ("chunkserver-1", "chunkserver-2", "chunkserver-3")
-UNPACKED = 70_000  # a replica of so many bytes needs an inode
+UNPACKED = 70_000  # bytes; a replica this large is not packed with others into one file, so it needs an inode
 
 
 def run(*command: object) -> str:
@@ -52,7 +52,8 @@ class BadDisks(unittest.TestCase):
         return self.disk(server, "-t", "tmpfs", "-o", options, "tmpfs")
 
     def ext4(self, server: str, *options: str) -> pathlib.Path:
-        """So large that clients gather what is written."""
+        """Mounts a new ext4 as the server's data directory. At 6 GB, it has enough room for clients to buffer writes.
+        """
         image = self.own / f"{server}.img"
         run("mkfs.ext4", "-q", "-J", "size=4", "-E", "lazy_itable_init,lazy_journal_init", *options, image, "6G")
         return self.disk(server, "-o", "loop,noinit_itable", image)
@@ -75,11 +76,12 @@ class BadDisks(unittest.TestCase):
         assert holds_within(30, condition), self.ask("health")
 
     def append(self, name: str, size: int) -> None:
-        """What `write` and `close` have accepted must be there in the end."""
+        """Appends `size` random bytes to the file. If `write` and `close` succeed, records them for `verify` to check.
+        """
         data = random.Random(f"{name} {len(self.accepted.get(name, b''))}").randbytes(size)
         with open(self.mount / name, "ab", buffering=0) as file:
             at = 0
-            while at < size:  # the last write that finds room may be short
+            while at < size:  # a write may be short when space runs out
                 at += file.write(data[at:at + MIB])
         self.accepted[name] = self.accepted.get(name, b"") + data
 
@@ -89,12 +91,12 @@ class BadDisks(unittest.TestCase):
 
     def fill(self, disk: pathlib.Path) -> None:
         with open(disk / "ballast", "wb", buffering=0) as file, contextlib.suppress(OSError):
-            while True:  # the server may take some of what is free now
+            while True:  # write until the disk is full, since the server may also use some of the free space
                 file.write(bytes(MIB))
 
     def use_inodes(self, disk: pathlib.Path, left: int) -> None:
         (disk / "ballast").mkdir()
-        with contextlib.suppress(OSError):  # the server may take one, too
+        with contextlib.suppress(OSError):  # the server may use an inode meanwhile, so the last files may fail
             for number in range(os.statvfs(disk).f_favail - left):
                 (disk / f"ballast/{number}").touch()
 
@@ -129,7 +131,7 @@ class BadDisks(unittest.TestCase):
     def test_a_full_disk_costs_nothing(self) -> None:
         disk = self.tmpfs(ALL[0], "size=200m")
         self.start()
-        for copies in (1, 2, 3):  # with fewer than three, another server has to step in
+        for copies in (1, 2, 3):  # with fewer than three copies, another server must take the full one's place
             (self.mount / str(copies)).mkdir()
             self.shoal("replicas", "set", copies, self.mount / str(copies))
         for _ in range(2):
@@ -163,7 +165,8 @@ class BadDisks(unittest.TestCase):
         (self.mount / "two").mkdir()
         self.shoal("replicas", "set", 2, self.mount / "two")
         with self.assertRaises(OSError) as refused:
-            self.append_to_many("two/", 2 * 90, MIB)  # between two heartbeats, even the reserves may fill
+            # Write far more than fits: between two heartbeats, even the disks' reserved space may fill.
+            self.append_to_many("two/", 2 * 90, MIB)
         self.assertEqual(refused.exception.errno, errno.ENOSPC)
         self.verify()
 

@@ -7,7 +7,7 @@ namespace shoal::test {
 namespace {
 
 constexpr int kColdFiles = 4;
-constexpr size_t kColdBytes = 2 << 20;  // at least, and up to twice as many
+constexpr size_t kColdBytes = 2 << 20;  // the smallest file size; files are up to about twice as large
 constexpr Milliseconds kBetweenChanges(700);
 
 }  // namespace

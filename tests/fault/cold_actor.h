@@ -1,12 +1,12 @@
-// ColdActor: files that rest long enough to be erasure coded.
+// ColdActor: a workload whose files stay unchanged for long enough to be erasure-coded.
 #pragma once
 
 #include "tests/fault/actors.h"
 
 namespace shoal::test {
 
-// Reads a few files against a model, and now and then writes or cuts one. Each is closed in between. Verify fails if no
-// change has met a coded chunk.
+// Keeps reading a few files and comparing them with a copy in memory, and now and then writes or truncates one. Closes
+// each file after each use, so that it can be erasure-coded. Verify fails if no change has ever hit a coded chunk.
 class ColdActor : public Actor {
  public:
   ColdActor(const Cluster& cluster, std::string name, uint64_t seed, FileMaker maker);
@@ -25,7 +25,7 @@ class ColdActor : public Actor {
   bool IsCoded(const File& file) const;
   std::string Change(File& file);
   std::string Compare(File& file, size_t offset, size_t size);
-  // Opens it for `work`.
+  // Opens `file`, runs `work`, and closes the file. Returns the first error, or "".
   std::string Visit(File& file, const std::function<std::string()>& work);
 
   const Cluster& cluster_;

@@ -15,7 +15,8 @@ constexpr Milliseconds kUntilWhole(180000);
 
 std::string DataOf(const Cluster& cluster, const std::string& server) { return cluster.dir() + "/" + server; }
 
-// Beside the cluster's directory, which has to be empty when the cluster is made.
+// Returns the path of the disk image for a data directory. The image lies outside of the cluster's directory, since
+// that has to be empty when the cluster is created.
 std::string ImageOf(const std::string& directory) { return std::filesystem::path(directory).parent_path() += ".img"; }
 
 std::string FailureOf(const std::vector<std::string>& command) {
@@ -27,7 +28,8 @@ std::string MountImage(const std::string& directory) {
   return FailureOf({"mount", "-o", "loop,noinit_itable", ImageOf(directory), directory});
 }
 
-// It may be a mount point.
+// Deletes the contents of `directory`, but not the directory itself, which may be a mount point. Returns "" or the
+// error.
 std::string EmptyOut(const std::string& directory) {
   return FailureOf({"find", directory, "-mindepth", "1", "-delete"});
 }
@@ -43,14 +45,15 @@ void EndServer(Cluster& cluster, const std::string& server, int signal) {
   ASSERT_TRUE(Eventually([&] { return cluster.Pid(server) != pid; }, Milliseconds(60000))) << server << " does not end";
 }
 
-// "" once every chunk has its copies.
+// Waits until every chunk has all its replicas, and returns "". After three minutes, returns what is still missing.
 std::string AwaitCopies(const Cluster& cluster) {
   std::string short_of;
   Eventually([&] { return (short_of = cluster.Shortage()).empty(); }, kUntilWhole);
   return short_of;
 }
 
-// No disk has failed either, and no replica waits to be compared. The small one may be full.
+// Waits until `shoal health` reports no problem, such as a missing or unchecked replica or a failed disk, and fails the
+// test otherwise. Tolerates DISK_FULL, since the test gives one chunkserver a small disk on purpose.
 void ExpectWellAgain(const Cluster& cluster) {
   nlohmann::json health;
   auto is_harmless = [](const nlohmann::json& check) {
@@ -132,14 +135,15 @@ void RepairDisk(Cluster& cluster, const std::string& server) {
   const std::string directory = DataOf(cluster, server);
   EXPECT_TRUE(Eventually([&] { return cluster.Shoal({"health", "DISK_FAILED"}).exit == 1; }, kUntilWhole));
   EndServer(cluster, server, SIGTERM);
-  // The process may be closing its files yet.
+  // Retry the unmount, since the server's process may still be closing its files.
   ASSERT_TRUE(Eventually([&] { return FailureOf({"umount", directory}).empty(); }));
-  // A mount namespace that was made meanwhile keeps the failed file system, and mount(8) would use its device again.
+  // A mount namespace that was created meanwhile keeps the failed file system mounted, and mount(8) would reuse its
+  // loop device. So replace the image with a copy, which gets a new device.
   const std::string image = ImageOf(directory);
   ASSERT_EQ(FailureOf({"cp", "--sparse=always", image, image + ".new"}), "");
   std::filesystem::rename(image + ".new", image);
   const Outcome checked = RunProgram({"e2fsck", "-y", image}, Milliseconds(120000));
-  EXPECT_LE(checked.exit, 1) << checked.Text();  // 1: it has corrected something
+  EXPECT_LE(checked.exit, 1) << checked.Text();  // e2fsck exits with 1 if it has corrected something
   ASSERT_EQ(MountImage(directory), "");
   cluster.StartMissing();
   ExpectWellAgain(cluster);

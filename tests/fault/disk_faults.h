@@ -1,4 +1,4 @@
-// Faults of the storm that take a chunkserver's whole disk.
+// Faults that hit a chunkserver's whole disk, for the random fault test `storm`.
 #pragma once
 
 #include <string>
@@ -7,7 +7,8 @@
 
 namespace shoal::test {
 
-// Gives a data directory an ext4 of its own on a loop device; to be made before the cluster is. Needs root.
+// Mounts a new ext4 file system on a loop device at `directory`, so that a test can make that disk fail. Create it
+// before the cluster. Needs root; otherwise mounted() is false.
 class FailingDisk {
  public:
   explicit FailingDisk(std::string directory);
@@ -19,19 +20,22 @@ class FailingDisk {
   bool mounted_ = false;
 };
 
-// Each begins with a cluster that has all its copies, and its healing waits for them again: the storm's other faults
-// count on that. The first of each pair gives "" when it has struck, else why it could not. Failures of the second fail
-// the test.
+// The functions below come in pairs. The first of a pair waits until every chunk has all its replicas, and injects a
+// fault; it returns "", or else why it could not. The second heals the fault, and waits until the cluster is healthy
+// again, since the test's other faults rely on full redundancy. Its errors fail the test.
 
-// The server dies, and comes back with an empty directory. The one that it was is removed.
+// BlankDisk kills the chunkserver and empties its data directory. ReplaceBlankDisk starts it again, as a new server,
+// and removes its old, dead entry from the cluster.
 std::string BlankDisk(Cluster& cluster, const std::string& server);
 void ReplaceBlankDisk(Cluster& cluster, const std::string& server);
 
-// The directory is copied, `running` or after a clean stop, and the server goes on. Later the copy is put back.
+// CopyDisk copies the chunkserver's data directory, with the server frozen (if `running`) or cleanly stopped, and then
+// lets the server go on. PutBackCopy replaces the directory with that outdated copy, and restarts the server.
 std::string CopyDisk(Cluster& cluster, const std::string& server, bool running);
 void PutBackCopy(Cluster& cluster, const std::string& server, bool running);
 
-// The FailingDisk turns read-only, as after an error of its journal. Later it is checked, and mounted again.
+// FailDisk makes the chunkserver's ext4, which must be a FailingDisk, read-only, as after a journal error. RepairDisk
+// runs e2fsck on it, mounts it again, and restarts the server.
 std::string FailDisk(Cluster& cluster, const std::string& server);
 void RepairDisk(Cluster& cluster, const std::string& server);
 

@@ -1,4 +1,4 @@
-// Historian: trash, quotas, clones and snapshots beside a test's writers.
+// Historian: uses trash, quotas, clones and snapshots while a test's other workloads write.
 #pragma once
 
 #include "tests/cluster/support/cluster.h"
@@ -7,8 +7,9 @@
 
 namespace shoal::test {
 
-// Runs tests/support/historian.py, which the Python tests use too. Making one turns on trash and a quota for the whole
-// cluster. Progress is in rounds. Errors are texts, "" is success. Owner: the test.
+// Runs tests/support/historian.py, each round of which makes snapshots and clones, and checks that earlier ones are
+// unchanged. The constructor turns on trash and a quota for the whole cluster. progress() counts rounds. Methods return
+// an error text, or "" for success. Owned by the test.
 class Historian : public Background {
  public:
   Historian(const Cluster& cluster, std::string mount, uint64_t seed)
@@ -17,9 +18,11 @@ class Historian : public Background {
   }
   ~Historian() override { Stop(); }
 
-  // Instead of Start. `may_lose`: all chunkservers may lose power meanwhile.
+  // Runs one round in the calling thread; use it instead of Start. Pass `may_lose` if all chunkservers may lose power
+  // meanwhile, so that fsync may fail with EIO.
   std::string OneRound(bool may_lose = false) { return failed() ? Stop() : Step("round", may_lose); }
-  // Stops. No snapshot or clone has changed, and `meta check` finds nothing. A new mount makes it stricter.
+  // Stops the rounds, and checks that no snapshot or clone has changed, and that `shoal meta check` passes. Remount
+  // first for a stricter check, in which nothing comes from the client's cache.
   std::string Verify() {
     const std::string error = Stop();
     return error.empty() ? Step("check") : error;

@@ -13,7 +13,7 @@ namespace shoal::test {
 namespace {
 
 const std::string kLossyfs = BuildDir() + "/bin/tests/lossyfs";
-constexpr char kSize[] = "512M";  // mkfs.xfs makes none below 300 MB
+constexpr char kSize[] = "512M";  // of the disk; mkfs.xfs refuses disks below 300 MB
 
 std::string Run(const std::string& command) {
   Outcome outcome = Shell(command);
@@ -49,7 +49,8 @@ LoopDisk::LoopDisk(const std::string& mkfs, const std::string& options)
 
 LoopDisk::~LoopDisk() {
   for (const char* call : {"read", "write", "sync"}) Fail(call, 0);
-  // rmdir unmounts it in the mount namespaces of other tests, too. A device is detached when its last user has gone.
+  // Besides unmounting, remove each mount point: that also unmounts the file system in the mount namespaces of other
+  // tests. The kernel detaches a loop device only when its last user has gone.
   for (const Mount& mount : mounts_)
     Run("umount " + mount.path + "; rmdir " + mount.path + "; losetup --detach " + mount.device);
   EXPECT_TRUE(Eventually([&] { return Shell("umount " + base_ + "/disk").exit == 0; }));
@@ -65,7 +66,8 @@ void LoopDisk::Command(const std::vector<std::string>& command) {
   EXPECT_EQ(outcome.exit, 0) << outcome.Text();
 }
 
-// Direct, so that what a disk says reaches the file system unchanged.
+// Attaches a free loop device to `image`, and returns the device's path. Uses direct I/O, so that errors injected into
+// the image reach the file system unchanged.
 std::string LoopDisk::Attach(const std::string& image) { return Run("losetup --find --show --direct-io=on " + image); }
 
 void LoopDisk::MountAt(const Mount& mount, const std::string& options) {
@@ -78,7 +80,8 @@ std::string LoopDisk::AfterPowerCut() {
   const std::string name = "cut-" + std::to_string(mounts_.size());
   Command({"keep", "image", name});
   const std::string device = Attach(base_ + "/disk/" + name);
-  MountAt({device, base_ + "/" + name}, is_xfs_ ? options_ + ",nouuid" : options_);  // else it mounts none twice
+  // Without nouuid, XFS refuses to mount a copy of a mounted file system.
+  MountAt({device, base_ + "/" + name}, is_xfs_ ? options_ + ",nouuid" : options_);
   return mounts_.back().path;
 }
 

@@ -1,4 +1,5 @@
-// A file system of the kernel on a disk that forgets and fails: a loop device over a file in lossyfs.
+// LoopDisk: a real kernel file system on a disk that can lose power or return errors. The disk is a loop device over a
+// file in lossyfs, the tests' FUSE file system that injects those faults.
 #pragma once
 
 #include <memory>
@@ -9,24 +10,29 @@
 
 namespace shoal::test {
 
-// Made and mounted by the constructor, gone with the object. Owner: the test; one thread. Failures fail the test.
+// Creates and mounts a file system on a loop device that can fail or lose power. The destructor removes it. Owned by
+// the test, and used by one thread. Errors fail the test.
 class LoopDisk {
  public:
-  // Why there can be none here (no root, no loop devices, no such file system); empty: there can.
+  // Returns why this machine can't have a LoopDisk with the file system `type` (no root, no loop devices, no such file
+  // system), or "" if it can.
   static std::string Missing(const std::string& type);
 
-  // `mkfs`: the command that makes the file system, without the device. `options`: of the mount.
+  // `mkfs` is the command that creates the file system, without the device argument. `options` are the mount options.
   LoopDisk(const std::string& mkfs, const std::string& options = "defaults");
   ~LoopDisk();
 
   const std::string& path() const { return mounts_.front().path; }
-  // The disk's bytes; writes to it change them under the file system, and in no page that the kernel has cached.
+  // Returns the path of the disk image. Writing to it changes the disk underneath the file system, but not the pages
+  // that the kernel has cached.
   std::string image() const { return base_ + "/disk/image"; }
-  // What a power cut at this moment would leave, mounted elsewhere; here all goes on.
+  // Mounts a copy of what a power cut at this moment would leave on the disk, and returns its mount point. The original
+  // file system is not affected.
   std::string AfterPowerCut();
-  // All the disk's reads, writes or flushes ("sync") fail like that from now on; 0: no more.
+  // Makes all of the disk's operations of one kind ("read", "write" or "sync") fail with the errno `error` from now on.
+  // An `error` of 0 ends the failures.
   void Fail(const std::string& call, int error);
-  // Mounted again, so that nothing of it is cached.
+  // Unmounts the file system and mounts it again, so that nothing of it is cached.
   void Remount();
 
  private:
@@ -40,7 +46,7 @@ class LoopDisk {
   std::string base_, options_;
   const bool is_xfs_;
   std::unique_ptr<Process> server_;
-  std::vector<Mount> mounts_;  // the disk, and what cuts have left
+  std::vector<Mount> mounts_;  // the disk itself, followed by the copies that AfterPowerCut has mounted
 };
 
 }  // namespace shoal::test

@@ -1,4 +1,4 @@
-// What common/os/files.h promises, on the kernel's own file systems over a disk that forgets and fails.
+// Checks the guarantees of common/os/files.h on real kernel file systems, on a disk that loses power or returns errors.
 #include "tests/fault/loop_disk.h"
 
 #include <fcntl.h>
@@ -26,7 +26,7 @@ struct Kind {
   const char* type;
   const char* mkfs;
   const char* options = "defaults";
-  int since = 0;  // Linux 6.N can mount it, also beside a copy
+  int since = 0;  // needs at least Linux 6.N, with this N, to mount the file system and a copy of it together
 };
 
 constexpr Kind kKinds[] = {
@@ -53,7 +53,8 @@ class LoopDiskTest : public testing::TestWithParam<Kind> {
     EXPECT_TRUE(written.has_value()) << ToString(written.error());
     return std::move(*file);
   }
-  // As a chunkserver does it: file by file where syncfs is not known to be enough.
+  // Syncs the whole disk as a chunkserver does: by syncfs, or file by file on btrfs, where syncfs is not known to be
+  // enough.
   Status SyncAll(DiskFile& any) {
     Status synced = any.SyncFileSystem();
     if (synced || !IsBtrfs()) return synced;
@@ -75,7 +76,8 @@ TEST_P(LoopDiskTest, ASyncOfTheFileSystemSurvivesAPowerCut) {
   for (int i = 0; i < kFiles; ++i) Write(Path(i), old);
   ASSERT_TRUE(SyncAll(*any).has_value());
   for (int i = 0; i < kFiles; ++i) Write(Path(i), now);
-  // Now the log is clean, but the disk has none of the overwritten blocks.
+  // Sync another file. That leaves the file system's journal clean, while the overwritten blocks are not on the disk
+  // yet. The sync of the whole file system must store them nevertheless.
   ASSERT_TRUE(Write(disk_->path() + "/synced", "")->SyncData().has_value());
   ASSERT_TRUE(SyncAll(*any).has_value());
   const std::string left = disk_->AfterPowerCut();
@@ -93,7 +95,8 @@ TEST_P(LoopDiskTest, SoDoNewNames) {
   for (int i = 0; i < 20; ++i) EXPECT_EQ(ReadSmallFile(files_, left + "/d/" + std::to_string(i)).value_or(""), "new");
 }
 
-// As in a replica: first into holes, then over that, each time beside a page that goes through the cache.
+// Synced direct writes must survive a power cut. The test writes as a chunkserver does to a replica's file: first into
+// holes, then over written data, each time along with one page that goes through the page cache.
 TEST_P(LoopDiskTest, SoDoDirectWritesThatWereSynced) {
   const std::string page(4096, 'p');
   auto file = Write(Path(0), page);
@@ -110,7 +113,7 @@ TEST_P(LoopDiskTest, SoDoDirectWritesThatWereSynced) {
   EXPECT_TRUE(ReadSmallFile(files_, disk_->AfterPowerCut() + "/0", expected.size()) == expected);
 }
 
-// The block layer has a name of its own for each.
+// The kernel's block layer reports disk failures with several different errnos. SyncData must turn each into kIo.
 TEST_P(LoopDiskTest, WhatTheDiskSaysIsAnIoError) {
   for (int error : {EIO, ENODATA, ETIMEDOUT, ENOLINK, EREMOTEIO, EILSEQ}) {
     auto file = Write(Path(error), std::string(8192, 'a'));
@@ -121,11 +124,12 @@ TEST_P(LoopDiskTest, WhatTheDiskSaysIsAnIoError) {
     disk_->Fail("write", 0);
     ASSERT_FALSE(synced.has_value()) << strerror(error);
     EXPECT_EQ(synced.error().code, ErrorCode::kIo) << synced.error().message;
-    if (GetParam().options == std::string("data=journal") || IsBtrfs()) break;  // it is read-only from then on
+    // After one error, these file systems are read-only.
+    if (GetParam().options == std::string("data=journal") || IsBtrfs()) break;
   }
 }
 
-// Where the first byte of a file is on its disk.
+// Returns the offset on the disk of the file's first byte. Writes the file's dirty pages back first.
 uint64_t PlaceOf(const std::string& path) {
   alignas(fiemap) char space[sizeof(fiemap) + sizeof(fiemap_extent)] = {};
   auto* map = reinterpret_cast<fiemap*>(space);
@@ -154,7 +158,7 @@ TEST_P(LoopDiskTest, WhatTheDiskHasIsReadAlthoughMemoryHasSomethingElse) {
     read = file->ReadDisk(0, piece);
     return read || read.error().code != ErrorCode::kOverloaded;
   })) << read.error().message;
-  if (IsBtrfs()) {  // it has checksums of its own
+  if (IsBtrfs()) {  // btrfs notices the changed byte by its own checksums
     EXPECT_TRUE(!read && read.error().code == ErrorCode::kIo);
     return;
   }
@@ -164,14 +168,16 @@ TEST_P(LoopDiskTest, WhatTheDiskHasIsReadAlthoughMemoryHasSomethingElse) {
   EXPECT_EQ(piece[1], 'a');
 }
 
-// As when the replicas of one pack are scrubbed together.
+// Concurrent ReadDisk calls on one file must all succeed. They occur when a chunkserver scrubs several small replicas
+// that are stored in one file (a pack).
 TEST_P(LoopDiskTest, ReadersOfTheDiskDoNotHinderEachOther) {
   std::vector<uint8_t> whole(1 << 20);
   auto file = Write(Path(0), std::string(whole.size(), 'a'));
   ASSERT_TRUE(SyncAll(*file).has_value());
-  PlaceOf(Path(0));  // writes it back from the journal
+  PlaceOf(Path(0));  // with data=journal, this writes the file's data from the journal to its final place
   ASSERT_TRUE(test::Eventually([&] { return file->ReadDisk(0, whole).has_value(); }));
-  // Only this one has no direct I/O, and its readers meet about once in a thousand reads.
+  // With data=journal, ext4 has no direct I/O, so readers can collide, but only about once in a thousand reads. So read
+  // more often there.
   const uint64_t reads = std::string_view(GetParam().options) == "data=journal" ? 4000 : 200;
   auto read_pages = [&] {
     std::vector<uint8_t> page(4096);

@@ -1,4 +1,4 @@
-// Damage of the corruption run: what is done to packs.
+// Ways in which the test `corruption` damages packs, the files in which a chunkserver keeps many small replicas.
 #pragma once
 
 #include <random>
@@ -10,7 +10,8 @@
 namespace shoal::test {
 
 const std::vector<std::string>& KindsOfPackDamage();
-// Damages the victim, or its whole pack, perhaps with something of `other`. "" or why that was not done.
+// Damages the packed replica `victim`, or its whole pack file, in the way that `kind` names. The kinds "others-data"
+// and "others-slot" overwrite it with bytes of the replica `other`. Returns "", or why the damage could not be done.
 std::string StrikePack(const std::string& kind, const Packed& victim, const Packed& other, std::mt19937_64& random);
 
 }  // namespace shoal::test

@@ -76,7 +76,8 @@ std::string StandbyFaults::KillJoining() {
   return {};
 }
 
-// The primary is among them.
+// Cuts the power of one, two or all three metaservers, as `kind` says, and kills their etcd members. The primary is
+// always among them.
 std::string StandbyFaults::CutPower(const std::string& kind) {
   std::vector<std::string> all = StandbysOf(cluster_);
   std::ranges::shuffle(all, random_);
@@ -95,7 +96,7 @@ std::string StandbyFaults::StrikeEtcd(const std::string& kind) {
     victim_ = EtcdLeaderOf(cluster_);
     if (victim_.empty()) return "no etcd leads";
     if (std::string failed = SwitchTo(victim_); !failed.empty()) return failed;
-    cluster_.StartMissing();  // until the one of before is in sync again
+    cluster_.StartMissing();  // waits until the former primary is in sync again
     cluster_.Kill(EtcdOf(victim_));
     cluster_.Kill(victim_);
   } else if (kind == "etcd-wiped") {

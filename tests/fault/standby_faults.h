@@ -1,4 +1,4 @@
-// Faults of the storm over three metaservers.
+// Faults for the random fault test `storm`, when it runs with three metaservers.
 #pragma once
 
 #include <functional>
@@ -8,8 +8,9 @@
 
 namespace shoal::test {
 
-// Of the metaservers, their disks and their etcds; the disks are put on file systems that forget. Healing returns when
-// all are in sync again. `long_ones`: some freezes last for a minute, and etcd is away for minutes.
+// Injects faults into the metaservers, their disks and their etcd members. The constructor moves the metaservers' data
+// to file systems that can simulate a power cut. Heal returns when all metaservers are in sync again. With `long_ones`,
+// some freezes last up to a minute, and the fault "etcd-away" lasts over two minutes.
 class StandbyFaults : public Faults {
  public:
   StandbyFaults(Cluster& cluster, uint64_t seed, bool long_ones);
@@ -32,7 +33,7 @@ class StandbyFaults : public Faults {
   std::mt19937_64 random_;
   const bool long_ones_;
   bool struck_ = false;
-  std::function<void()> undo_;  // before what has ended is started again
+  std::function<void()> undo_;  // ends the current fault; Heal calls it before it restarts the dead processes
 };
 
 }  // namespace shoal::test

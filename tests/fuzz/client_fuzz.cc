@@ -1,8 +1,9 @@
-// A client among servers that have the key and answer anything at all.
+// Fuzzes a client with servers that have the cluster key, but may answer anything at all.
 //
-// An input is what the client is asked to do, then what the servers answer: what they should, the same with one thing
-// changed, errors, and arbitrary messages with arbitrary payloads. Every call ends, and the process lives. Only zeros
-// are ever written, so a read gives zeros or an error, and no more than was asked for.
+// An input first lists the calls that the client makes, and then chooses the servers' answers: correct ones, correct
+// ones with one thing changed, errors, or arbitrary messages with arbitrary payloads. Every call must return, and the
+// process must not crash. Only zeros are ever written, so a read must give zeros or an error, and no more bytes than
+// were asked for.
 #include <fcntl.h>
 
 #include <algorithm>
@@ -22,14 +23,15 @@ constexpr size_t kMaxCalls = 12;
 constexpr size_t kMaxPayloadMade = 64 << 10;
 const client::Cred kRootUser{};
 
-// What the servers answer; on their loop.
+// Chooses the fake servers' answers from the fuzzer's input. Used on the servers' event loop.
 struct Script {
   std::string bytes;
   Input input{std::string_view()};
   std::unique_ptr<fuzz::MessageMaker> maker;
-  bool bending = false;  // a fake is answering a BentRequest
+  bool bending = false;  // true while a fake server computes the correct answer that Bend will alter
 
-  // Whether it has answered: when nothing is left, the fakes do.
+  // Answers `request` as the next input bytes say, and returns true. Returns false to let the fake server answer
+  // correctly, as when the input is used up.
   bool Answer(Request& request, const Dispatcher& fake) {
     if (input.empty() || bending) return false;
     const uint8_t how = input.Byte() % 12;
@@ -50,12 +52,12 @@ struct Script {
     }
     return true;
   }
-  // The fake's answer, with one thing changed.
+  // Answers `request` with the fake server's correct answer, with one thing changed.
   void Bend(Request request, const Dispatcher& fake);
 };
 
-// Stands for the connection of one request: takes the fake's answer, changes it, and gives it on. Owner: the request
-// that the fake gets; on the fakes' loop.
+// Wraps the connection of one request: intercepts the fake server's answer, changes one thing in it, and sends it to
+// the client. Owned by the request that the fake server gets; used on the servers' event loop.
 class Bent : public Connection {
  public:
   Bent(Request request, Script& script) : request_(std::move(request)), real_(request_.connection()), script_(script) {}
@@ -116,7 +118,8 @@ void Script::Bend(Request request, const Dispatcher& fake) {
   bending = false;
 }
 
-// A fake that answers by the script; methods that the fake does not know get an empty message.
+// A fake server whose answers the fuzzer's Script may replace. If the script does not, a method that `Fake` lacks is
+// answered with an empty message.
 template <typename Fake>
 class Any : public Fake {
  public:
@@ -140,7 +143,7 @@ class Any : public Fake {
 class AnyMeta : public Any<FakeMeta> {
  public:
   using Any::Any;
-  // A request to the client.
+  // Sends a request to the client, if it is connected, and ignores the answer.
   void Ask(pb::Method method, const google::protobuf::Message& request) {
     loop_.Sync([&] {
       if (auto connection = client.lock()) (void)connection->Call(method, request, {}, 100ms);
@@ -148,7 +151,7 @@ class AnyMeta : public Any<FakeMeta> {
   }
 };
 
-// The servers that all inputs use.
+// The fake servers and the event loops, which are shared by all fuzzer inputs.
 struct World {
   EventLoop server_loop{"fakes", Duration(0)}, client_loop{"client", Duration(0)};
   Script script;
@@ -173,7 +176,7 @@ struct World {
     client_loop.Stop();
     server_loop.Stop();
   }
-  // Each input finds the same files: none.
+  // Deletes all files from the fake servers, so that each input starts with an empty file system.
   void Reset() {
     server_loop.Sync([this] {
       meta->attrs.clear();
@@ -190,7 +193,8 @@ struct World {
       script.maker = std::make_unique<fuzz::MessageMaker>(
           std::vector<std::string>{"f", "g", "", ".", "a/b", std::string(256, 'n'), "user.x", std::string("x\0y", 3)},
           std::vector<std::string>{meta->chunk_addresses[0], meta->chunk_addresses[1], "", "host:99999"});
-      // What is told of other files than those that were asked for is mostly passed over: so tell of these.
+      // The client mostly ignores what an answer says about files that it has not asked for. So teach the message
+      // generator the inode number and chunk of the next file to be created.
       pb::OpenResponse known;
       known.mutable_attr()->set_inode(meta->next_inode);
       *known.add_extents() = meta->GrantOf(meta->next_inode, 0);
@@ -199,7 +203,7 @@ struct World {
   }
 };
 
-// One client's life.
+// A client that lives for one fuzzer input, and makes the calls that the input lists.
 class Run {
  public:
   explicit Run(World& world) : w_(world) {
@@ -304,12 +308,12 @@ class Run {
 }  // namespace
 
 std::vector<std::string> fuzz::Seeds() {
-  // Create, write, fsync, read, look, list; then answers of each kind in turn.
+  // Encode calls (create, write, fsync, read, lookup, readdir), and combine sequences of them with each kind of answer.
   const std::string create("\0\1\0\0\1\0\0", 7), write("\x0d\1\0\0\1\0\0\0\0\x10", 10),
       sync("\x0b\1\0\0\1\0\0\0\0\0", 10), read("\x0e\1\0\0\1\0\0\0\0\x10", 10), look("\2\1\0\0\1\0\0\0", 8),
       list("\4\1\0\0\1\0\0\0", 8);
   std::vector<std::string> seeds;
-  std::string others;  // each of the rest, on the first file
+  std::string others;  // the calls with the numbers 16 to 29 in Run::Call, on the first file
   for (char what = 16; what < 30; ++what) others += what + std::string("\1\0\0\1\0\0\0\0\x10", 10);
   for (const std::string& calls :
        {create + write + sync + read, look + list + create + read, create + write + read + look,
@@ -331,7 +335,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   Input input(data, size);
   Input calls(input.TakeSized());
   world.Reset();
-  world.Use("");  // the session begins as it should, in most inputs
+  world.Use("");  // answer correctly while the client opens its session, unless the answers begin with 0xff
   const std::string_view answers = input.Rest();
   if (!answers.empty() && answers.front() == '\xff') world.Use(answers.substr(1));
   Run run(world);

@@ -1,7 +1,8 @@
-// How an encrypted connection begins, between a client and a server whose bytes are changed on their way.
+// Fuzzes the TLS handshake between a client and a server by changing their messages in transit.
 //
-// An input says what is changed in each message: bytes become others, are left out, added, or cut off. Either end may
-// refuse the other. Where both are done they have the same keys, and the server knows who the client is.
+// An input says how each message is changed: bytes are altered, removed or inserted, or the message is cut short.
+// Either end may refuse the other. If both complete the handshake, they must have the same keys, and the server must
+// have the client's true identity.
 #include "common/rpc/tls_handshake.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -30,7 +31,7 @@ std::string Changed(Input& input, std::string bytes) {
   return bytes;
 }
 
-// One end, until it is done or has refused the other.
+// The client or the server side of the handshake. It ignores further bytes once it has finished or failed.
 struct End {
   End(const ClusterKey& key, const pb::PeerIdentity* self) : handshake(key, self) {}
   TlsHandshake handshake;
@@ -46,7 +47,7 @@ struct End {
 
 std::vector<std::string> fuzz::Seeds() {
   std::vector<std::string> seeds{""};
-  for (size_t before = 0; before < 4; ++before) {  // messages that arrive as they are
+  for (size_t before = 0; before < 4; ++before) {  // how many messages arrive unchanged before the changed one
     for (uint16_t at = 0; at < 600; at = static_cast<uint16_t>(at * 2 + 1))
       seeds.push_back(std::string(before, '\0') + "\1" + Raw(at) + "\1\1");
   }

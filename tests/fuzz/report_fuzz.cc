@@ -1,5 +1,5 @@
-// What commands and the web page make of a metaserver's answers, whatever these say: JSON that parses, and text without
-// control characters.
+// Fuzzes the code with which commands and the web page format a metaserver's answers. Whatever an answer contains, the
+// JSON must parse, and the text must have no control characters other than newlines.
 #include <nlohmann/json.hpp>
 
 #include "common/base/printable.h"
@@ -23,7 +23,7 @@ void CheckJson(const nlohmann::ordered_json& answer) {
   CHECK(IsUtf8(text) && nlohmann::json::accept(text));
 }
 
-// As a command prints it.
+// Checks that `text`, escaped as a command would print it, has no control characters other than newlines.
 void CheckText(const std::string& text) {
   for (char c : PrintableLines(text)) CHECK(c == '\n' || static_cast<unsigned char>(c) >= ' ');
 }
@@ -76,7 +76,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (kind == 0) make(pb::TopResponse());
   if (kind == 1) make(pb::EventsResponse());
   if (kind == 2) make(pb::RebalanceResponse());
-  if (kind == 3) {  // deeper than Fill goes from the top
+  if (kind == 3) {  // fill the nested status directly, since Fill does not go that deep from the top-level message
     pb::TopResponse top;
     maker.Fill(input, *top.mutable_overview()->mutable_status());
     Report(top);

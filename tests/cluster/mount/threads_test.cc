@@ -1,4 +1,4 @@
-// A cluster and a mount with the threads of a large machine.
+// Tests a cluster and a mount that run as many threads as on a machine with 16 processors (SHOAL_PROCESSORS=16).
 #include <gtest/gtest.h>
 #include <linux/fuse.h>
 
@@ -14,7 +14,7 @@ class ManyThreads : public testing::Test {
     const pid_t pid = cluster_->Pid(name);
     return Shell("cat /proc/" + std::to_string(name == "mount" ? WorkerOf(pid) : pid) + "/task/*/comm").out;
   }
-  // Sixteen at once, each with its number in {}.
+  // Runs `command` 16 times in parallel, with {} replaced by the numbers 1 to 16. Expects each run to succeed.
   void ExpectAll(const std::string& command) {
     const Outcome done =
         Shell("seq 16 | xargs -P 16 -I {} sh -c '" + command + "'", Milliseconds(240000), cluster_->dir());
@@ -51,7 +51,7 @@ TEST_F(ManyThreads, LookupsInOneDirectoryMayOverlap) {
 
 TEST_F(ManyThreads, ASlowCallNamesWhatItWaitedFor) {
   const std::string meta = std::to_string(cluster_->Pid("metaserver"));
-  // Again if the call began late. The pause is what makes it slow.
+  // Freeze the metaserver for 1.5 s, so that the mount logs a slow call. Retry if the call began too late to be slow.
   EXPECT_TRUE(Eventually([&] {
     cluster_->Freeze("metaserver");
     Shell("(touch mnt/f; sync mnt/f) & sleep 1.5; kill -CONT " + meta + "; wait", Milliseconds(60000), cluster_->dir());

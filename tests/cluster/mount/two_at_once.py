@@ -1,4 +1,4 @@
-"""Several mounts that use one name or one file at the same time."""
+"""Tests several mounts that use the same name or the same file at the same time."""
 
 import contextlib
 import os
@@ -106,5 +106,7 @@ class TwoAtOnce(unittest.TestCase):
 
         list(self.pool.map(work, range(4)))
         self.assertEqual((self.at[0] / "f").read_bytes(), b"".join(bytes([1 + i]) * 600 for i in range(4)) * 150)
-        for mount in self.mounts:  # a mount that has none left for a drop is evicted
+        # Threads must not pile up in a mount. If it has no thread left to invalidate the kernel's cached pages, it
+        # can't return its leases, and the metaserver evicts it.
+        for mount in self.mounts:
             self.assertLess(len(os.listdir(f"/proc/{worker_of(self.site.pid(mount.name))}/task")), 20)

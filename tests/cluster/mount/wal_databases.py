@@ -1,4 +1,4 @@
-"""SQLite databases in WAL mode that several mounts use, and that one of them stops using without a word."""
+"""Tests SQLite databases in WAL mode that several mounts use, also when a writer or its mount is killed or evicted."""
 
 import os
 import signal
@@ -21,7 +21,8 @@ def insert(name: str, size: int = 3000) -> str:
 class WalDatabases(unittest.TestCase):
     def setUp(self) -> None:
         self.site = self.enterContext(UserSite())
-        # A new access time would recall the leases, and so publish a commit before its unlock.
+        # Mount with noatime. An update of the access time would recall the other mount's leases, and so make a commit
+        # visible before its writer has unlocked the database.
         self.a, self.b = (self.site.new_mount("-o", "noatime") for _ in range(2))
         self.site.program(home(self.a)).do("wal.create('db', 'rows (name, filler)')")
 
@@ -60,13 +61,15 @@ class WalDatabases(unittest.TestCase):
         on_a, on_b = self.connect("a"), self.connect("b")
         on_a.do("os.mkdir('far'); others = opened('far/file'), opened('log', os.O_APPEND), os.open('out', 0o101)")
         on_a.do(f"db.execute('begin immediate'); {insert('a')}")
-        self.site.run("mount", "--upgrade", self.a)  # the next worker must know of the log, too
+        # The mount's new process must also know that the -wal file depends on the database's locks.
+        self.site.run("mount", "--upgrade", self.a)
         self.evict_a()
         on_b.do(insert("b"))
         on_a.do("for fd in others: os.write(fd, b'x'); os.fsync(fd)")
         log = "next(int(n) for n in os.listdir('/proc/self/fd') if os.readlink(f'/proc/self/fd/{n}').endswith('-wal'))"
         self.assertEqual(on_a.run(f"os.pwrite({log}, b'x' * 9000, 0)"), "EIO")
-        self.assertIn(on_a.run("db.execute('commit')"), ("", "SQLITE_IOERR_WRITE"))  # "": it has got SIGBUS
+        # "" if SIGBUS has killed the program.
+        self.assertIn(on_a.run("db.execute('commit')"), ("", "SQLITE_IOERR_WRITE"))
         on_b.do("db.execute('pragma wal_checkpoint')")
         self.check(on_b, "b")
 
@@ -88,7 +91,8 @@ class WalDatabases(unittest.TestCase):
         on_a.process.send_signal(signal.SIGCONT)
         self.assertEqual(on_a.answer(), "")
         self.assertEqual(on_a.process.wait(PATIENCE), -signal.SIGBUS)
-        # The kernel may write the index back at any time, and a commit that has not returned may count or not.
+        # The kernel may write SQLite's memory-mapped WAL index back at any time. So the commit of row "a", which never
+        # returned, may be visible or not.
         self.assertIn(rows := on_b.run(ROWS), ("b", "a b"))
         self.check(on_b, rows)
         self.check(self.connect("a"), rows)

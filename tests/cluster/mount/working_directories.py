@@ -1,4 +1,4 @@
-"""A process keeps its working directory and its program's name, whatever other mounts do."""
+"""Checks that a process's working directory and /proc/PID/exe stay right when other mounts move or add names."""
 
 import os
 import pathlib
@@ -40,7 +40,10 @@ class WorkingDirectories(unittest.TestCase):
         self.site.assert_root_is_kept_out(self.a / "new/work", "file")
 
     def test_a_directory_that_is_entered_just_after_a_recall(self) -> None:
-        """As when a slow chdir(2) has passed the parent before."""
+        """getcwd must follow the move of a directory that a process enters just after the parent's lease was recalled.
+
+        That happens when a slow chdir(2) has already looked up the parent. The test imitates it with fchdir.
+        """
         self.site.do(ANN, f"cd {self.a}; mkdir -p old/work old/other new")
         shell, mover = self.site.program(self.site.top), self.site.program(self.b)
         shell.do(f"place = os.open('{self.a}/old/work', os.O_PATH)")
@@ -51,7 +54,7 @@ class WorkingDirectories(unittest.TestCase):
     def test_a_move_into_a_directory_that_cannot_be_listed(self) -> None:
         self.site.do(ANN, f"cd {self.a}; mkdir work; mkdir -m 300 drop")
         shell = self.site.program(self.a / "work")
-        shell.do("pass")  # it is there
+        shell.do("pass")  # wait until the program has started in its directory
         self.site.do(ANN, f"cd {self.b}; mv work drop")
         shell.await_answer("value = os.getcwd()", f"{self.a}/drop/work", seconds=20)
 
@@ -60,17 +63,21 @@ class WorkingDirectories(unittest.TestCase):
         public = self.a.parents[1] / PUBLIC
         self.site.do(ANN, f"mkdir -m 777 {public}/work {self.a}/new")
         shell = self.site.program(public / "work", BOB)
-        shell.do("pass")  # it is there
+        shell.do("pass")  # wait until the program has started in its directory
         self.site.do(ANN, f"mv {self.b.parents[1] / PUBLIC}/work {self.b}/new/renamed")
         shell.await_answer("value = os.getcwd()", f"{self.a}/new/renamed", seconds=20)
 
     @needs_root
     def test_a_refusal_of_root_detaches_nothing(self) -> None:
-        """`df` is enough. Linux 6.1 invalidates a name whose lookup fails."""
+        """If the mount's key denies root a directory, root's lookups there must not detach programs or bind mounts.
+
+        Linux 6.1 invalidates a name whose lookup fails, and root causes such lookups just by running `df`.
+        """
         self.site.do(ANN, f"cd {self.a}; cp {shutil.which('cat')} program; echo bound > source; touch place")
         running = self.enterContext(subprocess.Popen([self.a / "program"], stdin=subprocess.PIPE, **run_by(ANN)))
         self.enterContext(bound(self.a / "source", self.a / "place", ANN))
-        self.site.do(ANN, f"cd {self.b}; chmod 700 .; touch 1 2 3 4 5 unused")  # the other mount forgets the names
+        # These changes through mount b make mount a forget the names that it has cached.
+        self.site.do(ANN, f"cd {self.b}; chmod 700 .; touch 1 2 3 4 5 unused")
         found = self.site.shell(ROOT, f"cd {self.a}; stat -c %n program place unused unused 2>/dev/null").stdout
         self.assertEqual(os.readlink(f"/proc/{running.pid}/exe"), str(self.a / "program"))
         self.assertEqual(self.site.do(ANN, f"cat {self.a}/place"), "bound\n")
@@ -84,12 +91,13 @@ class WorkingDirectories(unittest.TestCase):
         self.site.do(ROOT, f"install -d -m 770 -g {ANN} {admin}")
         self.site.do(ANN, f"cd {here}; echo bound > source; touch place")
         self.enterContext(bound(here / "source", here / "place", ANN))
-        self.site.do(ANN, f"cd {there}; touch 1 2 3 4 5 unused")  # the other mount forgets the names
+        # These changes through the second mount make the first forget the names that it has cached.
+        self.site.do(ANN, f"cd {there}; touch 1 2 3 4 5 unused")
         found = self.site.shell(ROOT, f"cd {here}; stat -c %n place unused 2>/dev/null").stdout
         self.assertEqual((found, self.site.do(ANN, f"cat {here}/place")), ("place\n", "bound\n"))
 
     def test_each_of_many_moves_is_followed(self) -> None:
-        """What the mount must ask for on its way to the new place depends on timing."""
+        """getcwd must follow a move by another mount. The lookups needed for that depend on timing, so try 30 times."""
         shell = self.site.program(self.a)
         for name in map(str, range(30)):
             self.site.do(ANN, f"cd {self.b}; mkdir -p {name}/old/shell/work {name}/new")

@@ -1,4 +1,5 @@
-// What writing does to set-id bits and capabilities of files.
+// Tests privileges on files: what writing does to set-id bits and file capabilities, what a process's capabilities
+// allow, and the immutable and append-only flags.
 #include <linux/aio_abi.h>
 #include <linux/capability.h>
 #include <linux/falloc.h>
@@ -81,14 +82,16 @@ class Rights : public PosixTest {
     PosixTest::SetUp();
     if (geteuid() != 0) GTEST_SKIP() << "needs root";
   }
-  // As execve(2) sees it: from the kernel's cache, if it may count on that.
+  // Returns the file's permission and set-id bits as execve(2) would see them: from the kernel's attribute cache, if
+  // that is still valid.
   uint32_t Mode(const std::string& name) const {
     struct statx st {};
     EXPECT_OK(statx(AT_FDCWD, P(name).c_str(), 0, STATX_MODE, &st));
     return st.stx_mode & 07777u;
   }
-  // Runs `body` as another user with this capability alone. The first request comes before it counts, as when systemd
-  // starts a service.
+  // Runs `body` in a child process, as another user who has only `capability`. The child calls the file system once
+  // before it makes the capability effective, as when systemd starts a service. So a mount that went on using the
+  // credentials of that first call would fail the test.
   int With(int capability, const std::function<int()>& body) const {
     return Child([&] {
       __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
@@ -141,7 +144,8 @@ TEST_F(Rights, EveryKindOfWriteTakesCapabilitiesAway) {
   }
 }
 
-// Of the capabilities that concern files each alone, as backup programs and services of systemd have them.
+// Each file-related capability must allow its own operations, and no others. They are tried one at a time, since backup
+// programs and systemd services often have just one.
 TEST_F(Rights, CapabilitiesAllowWhatTheyAreFor) {
   constexpr uid_t kAlice = 12001;
   const timespec old[2] = {{1, 0}, {1, 0}};
@@ -201,10 +205,11 @@ TEST_F(Rights, SetIdsStayWithOneWhoMaySetThem) {
   }
 }
 
-// A program with capabilities of its own is another one than the shell that has opened its output.
+// A shell opens a program's output file, and then executes the program in the same process. If the program has file
+// capabilities, the mount must go by those, not by the credentials that it has cached for the shell.
 TEST_F(Rights, AProgramGetsItsCapabilitiesAfterAnotherHasAsked) {
   Put("secret", "text", 0600);
-  const test::TempDir elsewhere;  // FUSE mounts are nosuid
+  const test::TempDir elsewhere;  // FUSE mounts are nosuid, so file capabilities work only outside of the mount
   const std::string cat = elsewhere.path() + "/cat";
   ASSERT_OK(chmod(elsewhere.path().c_str(), 0755));
   std::error_code error;
@@ -225,7 +230,7 @@ TEST_F(Rights, AProgramGetsItsCapabilitiesAfterAnotherHasAsked) {
   EXPECT_EQ(Get("out"), "text");
 }
 
-// As chattr(1) sets them.
+// Files with the immutable or append-only flag, set by the ioctl that chattr(1) uses, must refuse changes with EPERM.
 TEST_F(Rights, ImmutableAndAppendOnlyFilesStayAsTheyAre) {
   Put("f", "text");
   const File file(P("f"), O_RDONLY), directory(dir_, O_RDONLY | O_DIRECTORY);

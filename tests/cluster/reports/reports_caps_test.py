@@ -1,4 +1,8 @@
-"""Beyond every cap an answer is complete, or says that it is not. With SHOAL_LONG also at the largest real cap."""
+"""Checks that a report which exceeds an internal size limit is still complete, or says that it is not.
+
+SHOAL_TEST_CAPS lowers those limits, so that a few files exceed them. With SHOAL_LONG, one test also runs with the real
+limits and over 100,000 files.
+"""
 
 import contextlib
 import fcntl
@@ -17,7 +21,7 @@ os.environ["SHOAL_TEST_CAPS"] = "2"
 @contextlib.contextmanager
 def capped_site(chunkservers: int) -> Iterator[Site]:
     with Site(chunkservers) as site:
-        site.restart(*site.servers)  # `shoal dev start` does not pass the variable on
+        site.restart(*site.servers)  # `shoal dev start` does not pass SHOAL_TEST_CAPS on to the servers
         site.await_well()
         yield site
 
@@ -70,7 +74,8 @@ class Caps(unittest.TestCase):
             site.stop("chunkserver-1")
             self.assertIn("17 chunks of at least 16 files unavailable", site.shoal("health").stdout)
             self.assertEqual(len(site.ask("fsck")["not_safe"]), 22)
-            # If it has left an answer unread, its connection was reset, and its lease must end first.
+            # If the chunkserver exited with an answer unread, its connection was reset. The metaserver then declares it
+            # dead only when its lease has expired, so wait for that before removing it.
             await_that("it is dead", lambda: site.ask("servers")["servers"][0]["state"] == "dead")
             site.run("remove", "chunkserver-1", "--force")
             site.restart("metaserver")

@@ -1,4 +1,4 @@
-"""Known damage outlasts restarts, and ends with its cause."""
+"""Checks that reports go on showing known data damage after restarts, and stop once the data is repaired or deleted."""
 
 import unittest
 
@@ -31,7 +31,8 @@ def lose(site: Site, *paths: str, blocks: range = range(3, 4)) -> None:
 
 class Damage(unittest.TestCase):
     def expect_lost(self, site: Site, *paths: str) -> None:
-        """No answer on the way may say that all is well."""
+        """Waits until `fsck` and `status` report exactly `paths` as lost. Meanwhile neither may say that all is well.
+        """
 
         def is_reported() -> bool:
             self.assertNotIn("All files are safe", site.shoal("fsck").stdout)
@@ -110,7 +111,9 @@ class Damage(unittest.TestCase):
     def test_missing_replicas_are_never_called_safe(self) -> None:
         with Site(3) as site:
             site.put("shoal:/file", content(MIB))
-            site.new_mount()  # the metaserver asks for no inventory while it waits for this client
+            # After its restart, the metaserver waits for this mount, which is frozen below. Until then it does not ask
+            # the chunkservers which replicas they have, so it has not noticed the missing ones.
+            site.new_mount()
             site.run("sync")
             with site.frozen("mount-1"):
                 site.kill("metaserver")

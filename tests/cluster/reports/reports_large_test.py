@@ -1,4 +1,5 @@
-"""How reports treat a large cluster. With lowered caps, a few servers and files count as many."""
+"""Tests reports on a large cluster. SHOAL_TEST_CAPS lowers the size limits, so a few servers and files count as many.
+"""
 
 import json
 import os
@@ -16,7 +17,7 @@ READ = "shoal_metaserver_surveyed_chunks_total"
 
 
 def large_site(chunkservers: int) -> Site:
-    """Settings make it restart the metaserver, which thereby gets the variable."""
+    """Starts a cluster. Passing any setting makes Site restart the metaserver, which then inherits SHOAL_TEST_CAPS."""
     return Site(chunkservers, settings={"grace": "1h"})
 
 
@@ -27,7 +28,10 @@ def write_files(site: Site, mount: pathlib.Path, prefix: str, count: int) -> Non
 
 
 def remove_killed(site: Site, name: str) -> None:
-    """A server that was killed with an answer unread resets its connection, and is dead only after its lease."""
+    """Waits until the killed chunkserver `name` counts as dead, and removes it from the cluster.
+
+    If it was killed with an answer unread, its connection was reset, and it counts as dead only once its lease expires.
+    """
     await_that("it is dead", lambda: site.ask("servers", name)["servers"][0]["state"] == "dead")
     site.run("remove", name, "--force")
 
@@ -40,7 +44,7 @@ def page(site: Site, path: str) -> Any:
 
 class Large(unittest.TestCase):
     def await_counts(self, site: Site, mount: pathlib.Path, *down: str) -> None:
-        """Until status says what the chunks of the files do."""
+        """Waits until the counts in `shoal status` match the files' replicas, not counting those on `down` servers."""
 
         def agree() -> bool:
             present: dict[int, int] = {}
@@ -88,7 +92,7 @@ class Large(unittest.TestCase):
             mount = site.new_mount()
             write_files(site, mount, "a", 60)
             site.kill("chunkserver-3")
-            remove_killed(site, "chunkserver-3")  # and no server is left to take the copies
+            remove_killed(site, "chunkserver-3")  # with two servers left, no third replica can be made
             site.restart("metaserver")
             await_that("all is counted", lambda: site.ask("status").get("complete"))
             self.assertEqual(site.ask("status")["chunks_short"], 60)
@@ -116,7 +120,7 @@ class Large(unittest.TestCase):
             self.assertEqual(site.run("clients", "--all").count("mount:"), 7)
 
             site.kill(*site.chunkservers[3:])
-            # Until its lease has ended, each is only "not responding".
+            # Until its lease has expired, a killed chunkserver is reported as "not responding", not as down. So wait.
             await_that("they are dead", lambda: site.shoal("health", "SERVER_AWAY").stdout.count(") is down\n") == 4)
             self.assertIn("3 of 7 servers live; 3 of 7 disks failed", site.run("servers"))
             text = site.shoal("status").stdout

@@ -1,4 +1,8 @@
-"""Fill follows the file system, advice frees space, and commands see what a mount still buffers."""
+"""Tests what commands report about disk space, and that they see the writes that a mount still buffers.
+
+The reported usage must match that of the disk's file system, and following the advice for a full cluster must free
+space.
+"""
 
 import contextlib
 import json
@@ -14,7 +18,7 @@ from support.wait import await_that
 
 
 def move_to_disk(site: Site, server: str, *mount: str) -> pathlib.Path:
-    """Puts a new file system under the server's data directory."""
+    """Moves a server's data directory onto a new mount, made with the mount(8) arguments `mount`. Returns its path."""
     data, saved = site.folder / server, site.top / server
     site.stop(server)
     data.rename(saved)
@@ -46,7 +50,9 @@ class Fill(unittest.TestCase):
             mount = site.new_mount("-o", "sync")
             with open(mount / "text", "wb", buffering=0) as file:
                 for _ in range(32 * 8):
-                    file.write(b"a" * (MIB // 8))  # larger writes may bypass the page cache, and with it compression
+                    # Write in small pieces: larger writes may bypass the page cache, and then btrfs does not compress
+                    # them.
+                    file.write(b"a" * (MIB // 8))
             await_that("the fill is that of df", lambda: shows_fill_of(site, disk), 20)
 
     def test_subvolumes_share_their_space_and_are_read_when_it_is_gone(self) -> None:
@@ -118,7 +124,9 @@ class Commands(unittest.TestCase):
 
     def test_buffered_data_is_seen(self) -> None:
         with Site(3) as site, contextlib.ExitStack() as opened:
-            size = 200_000  # a small file is sent as soon as a child process closes its descriptor
+            # Each command that the test starts closes its copy of the open descriptors. That would commit a file of up
+            # to 64 KiB to the metaserver at once, so use a larger size.
+            size = 200_000
             mount = site.new_mount()
             files: list[pathlib.Path] = []
 
@@ -149,7 +157,9 @@ class Commands(unittest.TestCase):
                     stuck.write(content(200_000))
                     began = time.monotonic()
                     self.assertIn("could not be flushed", site.ask("stat", mount)["warnings"][0])
-                    self.assertLess(time.monotonic() - began, 9)  # a flush that makes progress gets ten seconds
+                    # The command must give up on a stuck flush before the 10 s that it allows a flush that makes
+                    # progress.
+                    self.assertLess(time.monotonic() - began, 9)
 
     def test_a_hung_mount_is_named(self) -> None:
         with Site(1) as site:

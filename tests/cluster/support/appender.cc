@@ -1,5 +1,5 @@
-// Appends records to a file of a cluster until it is killed: appender CONFIG PATH WRITER NOTES. When the offset of a
-// record is known, a line goes to the file NOTES: number, size, offset.
+// Appends records to a file in a cluster until it is killed: appender CONFIG PATH WRITER NOTES. After each successful
+// append, it writes a line with the record's number, size and offset to the local file NOTES.
 #include <unistd.h>
 
 #include <cstdio>

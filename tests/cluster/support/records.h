@@ -1,4 +1,4 @@
-// What appender writes, and appends_test looks for.
+// The records that the test program `appender` writes, and that appends_test checks.
 #pragma once
 
 #include <cstdint>
@@ -6,7 +6,8 @@
 
 namespace shoal::test {
 
-// A line with its writer, its number and its size, then bytes that follow from these.
+// Returns a record of `size` bytes. Its first line has `writer`, `number` and `size`. The rest is filler that can be
+// computed from that line, so that a reader can verify it.
 inline std::string Record(const std::string& writer, uint64_t number, size_t size) {
   std::string record = writer + " " + std::to_string(number) + " " + std::to_string(size) + "\n";
   while (record.size() < size) {

@@ -1,4 +1,5 @@
-// What differential tests do: random operations on Shoal, the same on a local directory, and every result the same.
+// Support for differential tests, which do the same random operations on Shoal and on a local directory, and expect the
+// same results.
 #pragma once
 
 #include <fcntl.h>
@@ -19,7 +20,8 @@ namespace shoal::test {
 
 using Random = std::mt19937_64;
 
-// The file system sees another user as long as this lives. Owner: one operation.
+// Makes the calling thread access files as `user` (by setfsuid and setfsgid) while this object lives, and as root
+// afterwards. Meant to surround one operation.
 class As {
  public:
   explicit As(unsigned user) { Set(user); }
@@ -32,12 +34,12 @@ class As {
   }
 };
 
-// What a system call has returned: the number, or the error in words.
+// Formats the result of a system call: the number itself or, if it is negative, the message for errno.
 std::string InWords(ssize_t result);
 
-// One file system that the operations are done on: through one of its mounts each time. Files and directories stay open
-// in slots, opened through one mount and used after changes through another. Each operation gives its result in words.
-// Owner: a test.
+// One of the two file systems that a differential test compares. Each random operation goes through one of its mounts
+// (`roots`), and returns its result as text. Files and directories stay open in numbered slots, so that a descriptor
+// from one mount is used after changes through another. Owned by a test.
 class Side {
  public:
   explicit Side(std::vector<std::string> roots) : roots_(std::move(roots)) {
@@ -47,25 +49,29 @@ class Side {
   Side(const Side&) = delete;
   Side& operator=(const Side&) = delete;
   std::string Do(size_t mount, uint64_t dice);
-  // The last operation was refused a lock, on a file where a descriptor that took one has been closed.
+  // Returns whether the last operation failed to get a lock on a file on which an earlier descriptor took a lock and
+  // was then closed. In Shoal, such a lock may briefly outlive its descriptor, so the caller should retry.
   bool may_have_met_closed_lock() const { return may_have_met_closed_lock_; }
 
  protected:
   static constexpr size_t kSlots = 4;
 
-  // One operation. The same numbers must give the same one on both sides.
+  // Does one random operation, and returns its result as text. Must choose the operation from `random` alone, so that
+  // both compared file systems get the same one.
   virtual std::string DoWhat(Random& random);
-  std::string Path(Random& random);  // of one of a few names
+  std::string Path(Random& random);  // returns a path from a small fixed set, in the current mount
   size_t Slot(Random& random);
-  std::string Look(int directory, const char* name);  // or "": at itself
+  // Describes the attributes of `name`, or of the descriptor itself if `name` is "".
+  std::string Look(int directory, const char* name);
   std::string Look(const std::string& path) { return Look(AT_FDCWD, path.c_str()); }
 
   std::vector<std::string> roots_;
   size_t mount_ = 0;
   unsigned user_ = 0;
-  std::string with_;  // names and slots of the operation under way
+  std::string with_;  // the names and slots that the current operation uses, for its description
   std::array<int, kSlots> files_{-1, -1, -1, -1}, directories_{-1, -1, -1, -1};
-  std::array<unsigned, kSlots> users_{};  // who opened the file, and uses it
+  // For each slot, the user who opened the file; reads and writes act as that user.
+  std::array<unsigned, kSlots> users_{};
 
  private:
   struct Times {
@@ -80,14 +86,16 @@ class Side {
   static std::string Change(int directory, Random& random);
   std::string Open(Random& random);
   std::string Temporary(Random& random);
-  std::string Locked(size_t slot, int result);  // of the call that has just returned
+  // Formats a lock call's `result` and errno, and records its outcome for `slot`.
+  std::string Locked(size_t slot, int result);
   static std::string Seek(int fd, off_t offset, int whence);
   static std::string Mapped(int fd, uint64_t number);
   static std::string Copy(int from, int to, uint64_t number);
   static std::string List(int fd);
 
-  std::array<size_t, kSlots> through_{};                 // the mount through which the file was opened
-  std::map<std::pair<uint64_t, int64_t>, Times> times_;  // by number and birth, when last looked at
+  std::array<size_t, kSlots> through_{};  // the mount through which the file was opened
+  // By inode number and birth time: the ctime and mtime at the last Look.
+  std::map<std::pair<uint64_t, int64_t>, Times> times_;
 
   std::array<ino_t, kSlots> inodes_{};
   std::array<bool, kSlots> used_locks_{};
@@ -95,8 +103,9 @@ class Side {
   bool may_have_met_closed_lock_ = false;
 };
 
-// Does SHOAL_STEPS operations (or `steps`) on both, as SHOAL_SEED says (or by chance: it is printed). Fails the test at
-// the first whose results differ, and writes what was done before into `directory`/history.
+// Does the same `steps` random operations on both file systems; SHOAL_STEPS overrides the number. The seed is
+// SHOAL_SEED or else random, and is printed. Fails the test at the first result that differs, and writes the operations
+// up to that one into `directory`/history.
 void ExpectAlike(Side* ours, Side* theirs, int steps, const std::string& directory);
 
 }  // namespace shoal::test

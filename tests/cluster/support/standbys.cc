@@ -19,7 +19,8 @@ std::string ListenOf(const Cluster& cluster, const std::string& server) {
   return std::regex_search(text, found, std::regex("listen = (.*)")) ? found[1].str() : "";
 }
 
-// Each as "TRANSACTION DIGEST".
+// Checks and backs up the data directory of each stopped metaserver. Returns the distinct results, as strings
+// "TRANSACTION DIGEST".
 std::set<std::string> Backups(const Cluster& cluster) {
   std::set<std::string> all;
   for (const std::string& name : cluster.Metaservers()) {
@@ -94,7 +95,8 @@ void ExpectEqualMetaservers(Cluster& cluster) {
     ASSERT_EQ(cluster.Shoal({"umount", cluster.mount()}).exit, 0);
   }
   for (const std::string& name : cluster.Chunkservers()) StopServer(cluster, name);
-  // Nothing changes the metadata any more, but for what was under way.
+  // With the mount and the chunkservers gone, only work in progress still changes the metadata. Wait until the
+  // transaction number has stood still for 1.5 s, and every metaserver has applied that transaction.
   double before = 0;
   auto since = Clock::now();
   const auto at_rest = [&] {

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
-"""Random calls of libshoal's C interface, and of the C library on a local directory: results, errno and the trees must
-be the same, but for what docs/use/c.md lists. ../run says what is in the environment; SHOAL_SEED chooses the calls.
+"""Makes the same random calls through libshoal's C interface, and through libc on a local directory.
+
+The results, errno values and final trees must be the same, except for the differences that docs/use/c.md lists.
+tests/contracts/run describes the environment variables; SHOAL_SEED chooses the calls.
 """
 import ctypes
 import errno
@@ -16,7 +18,7 @@ from collections.abc import Callable
 from ctypes import c_long, c_void_p
 from typing import Any
 
-STEPS = 400  # for each tree
+STEPS = 400  # random calls in each round
 NAMES = [b"a", b"b", b"c"] * 8 + [b".a", b"[a]", b"a b", b"a\nb", b"\xff\xfe", "語".encode() * 85, b"x" * 256]
 OFFSETS = [0, 0, 1, 100, 4095, 4096, 70000, (1 << 20) - 1]
 SIZES = [0, 1, 100, 4096, 9000]
@@ -32,7 +34,7 @@ LONGS = {"pread", "pwrite", "append", "readlink", "getxattr", "listxattr", "copy
 
 
 def call(library: ctypes.CDLL, name: str, *arguments: Any) -> int:
-    """The result, or minus errno."""
+    """Calls the function `name` of libshoal or libc. Returns its result, or -errno if it fails."""
     function = library[("shoal_" if library is shoal else "") + name]
     pointer = library is shoal and name in POINTERS
     function.restype = c_long if pointer or name in LONGS else ctypes.c_int
@@ -62,7 +64,7 @@ def their_stat(look: Callable[[], os.stat_result]) -> Outcome:
 
 
 def filled(library: ctypes.CDLL, name: str, before: list[Any], size: int, *after: int) -> Outcome:
-    """Of a call that fills a buffer."""
+    """Calls a function that fills a buffer of `size` bytes. Returns its result, and what it has put into the buffer."""
     into = ctypes.create_string_buffer(max(size, 1))
     result = call(library, name, *before, into, size, *after)
     data = into.raw[:max(0, min(result, size))]
@@ -70,19 +72,22 @@ def filled(library: ctypes.CDLL, name: str, before: list[Any], size: int, *after
 
 
 def two_errors(ours: object, theirs: object) -> bool:
-    """A name that is too long, and a slash behind a file's, are refused before the other name is looked at."""
+    """Returns whether two different errors are both acceptable for a call that has more than one thing wrong.
+
+    Shoal refuses a name that is too long, or a slash after a file's name, before it looks at the call's other path.
+    """
     too_long = ours == -errno.ENAMETOOLONG and isinstance(theirs, int) and theirs < 0
     return too_long or (ours == -errno.ENOTDIR and theirs in (-errno.EEXIST, -errno.ENAMETOOLONG, -errno.ENOTEMPTY))
 
 
 class Round:
-    """A tree in the cluster, and its model in the working directory."""
+    """One sequence of random calls, made both on a tree in the cluster and on the local working directory."""
 
     def __init__(self, fs: int, seed: str) -> None:
         self.fs = fs
         self.dice = random.Random(seed)
         self.top = os.getcwdb()
-        self.files: list[tuple[int, int, int]] = []  # ours, theirs, flags
+        self.files: list[tuple[int, int, int]] = []  # Shoal's handle, the local descriptor, the open flags
 
     def path(self) -> bytes:
         dice = self.dice
@@ -127,7 +132,7 @@ class Round:
             return call(shoal, name, self.fs, path, 0o755) == 0, made.returncode == 0
         if name == "rename_noreplace":
             return call(shoal, name, self.fs, path, other), call(libc, "renameat2", -100, path, -100, other, 1)
-        if name == "symlink":  # never upwards: renames would let it lead out of the tree
+        if name == "symlink":  # avoid ".." in the target, or a later rename could make the link lead out of the tree
             return self.both(name, b"" if b".." in other else other, path)
         if name in ("stat", "lstat"):
             return our_stat(name, self.fs, path), their_stat(lambda: os.stat(path, follow_symlinks=name == "stat"))
@@ -139,7 +144,9 @@ class Round:
             if pair == (0, 0) and os.stat(path).st_mtime < 10:
                 call(shoal, "stat", self.fs, path, into := ctypes.create_string_buffer(128))
                 return struct.unpack_from("q", into, 32)[0], os.stat(path).st_mtime_ns
-            return (pair[0] < 0, pair[1] < 0) if -errno.EINVAL in pair else pair  # which of two errors is told
+            # If both the times and the path are bad, either error may be reported, so compare only whether the calls
+            # failed.
+            return (pair[0] < 0, pair[1] < 0) if -errno.EINVAL in pair else pair
         if name == "opendir":
             try:
                 return self.listing(path), sorted(os.listdir(path))
@@ -183,7 +190,8 @@ class Round:
             kind = dice.choice([fcntl.F_RDLCK, fcntl.F_WRLCK, fcntl.F_UNLCK])
             return (call(shoal, name, ours, kind, offset, size, 0),
                     call(libc, "fcntl", theirs, fcntl.F_OFD_SETLK, struct.pack("hhqqi4x", kind, 0, offset, size, 0)))
-        if name == "flock":  # Linux gives a lock up before it fails to change it
+        # Linux releases an existing flock even if the change to another kind fails, so release Shoal's first.
+        if name == "flock":
             call(shoal, name, ours, fcntl.LOCK_UN)
         rest: dict[str, list[object]] = {
             "pwrite": [dice.randbytes(size), size, offset], "ftruncate": [offset], "close": [], "fdatasync": [],
@@ -235,7 +243,7 @@ def share(fs: int, root: str, user: int) -> int:
 
 
 def play(seed: str, user: int) -> None:
-    """One round, in a process of its own."""
+    """Runs one round of random calls as `user`. Call it in a child process, since it may give up root."""
     fs = call(shoal, "connect", None)
     assert fs > 0, os.strerror(-fs)
     root = f"/alike-{seed}-{os.getpid()}"

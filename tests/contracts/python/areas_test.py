@@ -1,4 +1,4 @@
-"""Trash, quotas, clones, snapshots and change feeds through shoal.FileSystem and fsspec."""
+"""Tests trash, quotas, clones, snapshots and change feeds through shoal.FileSystem and fsspec."""
 from __future__ import annotations
 
 import contextlib
@@ -159,14 +159,15 @@ def test_what_a_callback_raises_stops_the_call(files: shoal.FileSystem, top: str
     with fails(errno.ENOENT):
         files.restore(top, "empty", on_change=lambda _: files.stat(f"{top}/missing"))
     assert sorted(files.listdir(top)) == ["a", "b"]
-    old = signal.signal(signal.SIGINT, signal.default_int_handler)  # a job in the background ignores it
+    old = signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job starts with SIGINT ignored
     with pytest.raises(KeyboardInterrupt):
         files.restore(top, "empty", dry_run=True, on_change=lambda _: signal.raise_signal(signal.SIGINT))
     signal.signal(signal.SIGINT, old)
 
 
 def test_schedule(files: shoal.FileSystem, top: str) -> None:
-    directory = f"{top}-scheduled"  # it stays, since a snapshot of it may be under way
+    # Not inside `top`, which gets removed: a scheduled snapshot of this directory may still be in progress.
+    directory = f"{top}-scheduled"
     files.mkdir(directory)
     files.set_snapshot_schedule(directory, every=3600, keep=timedelta(days=30))
     assert files.get_snapshot_schedule(directory) == (timedelta(hours=1), timedelta(days=30))
@@ -226,7 +227,7 @@ def test_change_feed(files: shoal.FileSystem, top: str) -> None:
 
     with files.follow_changes(top) as endless:
         threading.Timer(0.1, endless.close).start()
-        with pytest.raises((StopIteration, ValueError)):  # the second if the timer was first
+        with pytest.raises((StopIteration, ValueError)):  # ValueError if the timer closes the feed before next() starts
             next(endless)
     child = os.fork()
     if child == 0:

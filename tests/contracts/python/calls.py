@@ -1,4 +1,4 @@
-"""Uses the cluster of $SHOAL_CONFIG from Python as programs do. Prints "done"."""
+"""Uses the cluster of $SHOAL_CONFIG through the Python binding, as ordinary programs do. Prints "done" on success."""
 from __future__ import annotations
 
 import fcntl
@@ -58,11 +58,12 @@ def files(fs: shoal.FileSystem) -> None:
     raw.close()
     assert raw.closed
     fails(ValueError, raw.readinto, target)
-    for size in (0, 1, (64 << 10) - 1, 64 << 10, (64 << 10) + 1, 3_000_000):  # one read tells of the end, or not
+    # read() first tries one read of 64 KiB, and stops there if that reaches the end. So try sizes around that limit.
+    for size in (0, 1, (64 << 10) - 1, 64 << 10, (64 << 10) + 1, 3_000_000):
         with fs.open("/py/sized", "wb", buffering=0) as raw:
             assert raw.mode == "wb" and raw.write(memoryview(data)[:size]) == size
         assert read(fs, "/py/sized") == data[:size], size
-    # What others make of such files.
+    # Standard library modules must be able to use these file objects.
     with fs.open("/py/zip", "wb") as file, zipfile.ZipFile(file, "w") as archive:
         archive.writestr("a", "b" * 1000)
     with fs.open("/py/zip", "rb") as zipped, zipfile.ZipFile(zipped) as archive:
@@ -75,7 +76,7 @@ def files(fs: shoal.FileSystem) -> None:
 
 
 def pickled(fs: shoal.FileSystem) -> None:
-    """Files that are open to be read go to other processes, too."""
+    """A file that is open for reading can be pickled with its position. Unpickling must fail if it was replaced."""
     with fs.open("/py/text", "rb") as file:
         assert file.readline() == b"eins\n"
         with pickle.loads(pickle.dumps(file)) as again:
@@ -88,7 +89,8 @@ def pickled(fs: shoal.FileSystem) -> None:
 
 
 def threads(fs: shoal.FileSystem) -> None:
-    """Others run while one waits for the cluster, and a file may be closed under a reader."""
+    """A call that waits for the cluster must release the GIL, and closing a file while a thread reads it must be safe.
+    """
     stop, lines = threading.Event(), 0
 
     def use() -> None:
@@ -111,7 +113,7 @@ def threads(fs: shoal.FileSystem) -> None:
                 while True:
                     file.pread_into(bytearray(10), 0)
             except ValueError:
-                pass  # it is closed
+                pass  # the main thread has closed the file
 
         reader = threading.Thread(target=read_on)
         reader.start()
@@ -161,7 +163,7 @@ def main() -> None:
     again = pickle.loads(pickle.dumps(fs))
     assert read(again, "/py/json") == b'{"a": [1, 2]}'
     again.close()
-    # Children of a fork connect by themselves.
+    # Forked worker processes must be able to use the FileSystem, by opening connections of their own.
     with multiprocessing.get_context("fork").Pool(2) as pool:
         assert pool.starmap(read, [(fs, "/py/json")] * 4) == [b'{"a": [1, 2]}'] * 4
     fs.rmtree("/py")

@@ -1,4 +1,4 @@
-"""What the tests get: connections to the cluster of $SHOAL_CONFIG, and a directory of their own in it."""
+"""Pytest fixtures: connections to the cluster of $SHOAL_CONFIG, and a new directory there for each test."""
 from __future__ import annotations
 
 import os
@@ -11,7 +11,7 @@ import pytest
 import shoal
 
 
-@pytest.fixture(scope="session")  # type: ignore[untyped-decorator]  # pytest need not be installed
+@pytest.fixture(scope="session")  # type: ignore[untyped-decorator]  # mypy may run without pytest installed
 def files() -> Iterator[shoal.FileSystem]:
     with shoal.FileSystem(timeout=60) as connection:
         yield connection

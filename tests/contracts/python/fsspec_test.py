@@ -1,4 +1,4 @@
-"""fsspec's own tests for file systems, on the cluster of $SHOAL_CONFIG."""
+"""Runs fsspec's own test suite for file systems on the cluster of $SHOAL_CONFIG."""
 from __future__ import annotations
 
 from typing import Any
@@ -9,8 +9,8 @@ from fsspec.tests import abstract
 from shoal.spec import ShoalFileSystem
 
 
-class Fixtures(abstract.AbstractFixtures):  # type: ignore[misc]  # fsspec has no types
-    @pytest.fixture(scope="class")  # type: ignore[untyped-decorator]  # pytest need not be installed
+class Fixtures(abstract.AbstractFixtures):  # type: ignore[misc]  # fsspec has no type annotations
+    @pytest.fixture(scope="class")  # type: ignore[untyped-decorator]  # mypy may run without pytest installed
     def fs(self) -> ShoalFileSystem:
         return ShoalFileSystem()
 

@@ -1,6 +1,6 @@
-"""Tables that pandas, pyarrow and dask write and read as partitioned Parquet while chunkservers die: jobs.py ROWS.
+"""Writes and reads partitioned Parquet tables with pandas, pyarrow and dask, and kills chunkservers: jobs.py ROWS.
 
-The cluster is that of $SHOAL_CONFIG, and its directory $SHOAL_DIR.
+$SHOAL_CONFIG names the cluster's configuration file, and $SHOAL_DIR its directory.
 """
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ FOLDER = "/jobs"
 
 
 def make(rows: int) -> pandas.DataFrame:
-    """A table that Parquet can't make smaller."""
+    """Returns a table of mostly random numbers, which Parquet can hardly compress."""
     random = numpy.random.default_rng(1)
     columns = {name: random.random(rows) for name in ("heat", "wind", "rain")}
     return pandas.DataFrame({"id": numpy.arange(rows), **columns, "year": 2001 + numpy.arange(rows) % 5})
@@ -65,12 +65,12 @@ def written(fs: shoal.FileSystem, folder: str) -> int:
     try:
         return sum(fs.stat(f"{top}/{name}").st_size for top, _, files in fs.walk(folder) for name in files)
     except FileNotFoundError:
-        return 0  # it has just been begun
+        return 0  # the writer has not created the folder yet
 
 
 def main() -> None:
     table, fs = make(int(sys.argv[1])), shoal.FileSystem()
-    enough = len(table) * 4  # of 32 bytes a row
+    enough = len(table) * 4  # bytes to wait for before the kill: about an eighth of the table, at 32 bytes a row
     for number, (name, (write, _)) in enumerate(JOBS.items(), 1):
         with ThreadPoolExecutor(1) as pool:
             writing = pool.submit(write, table, f"{FOLDER}/{name}")
@@ -89,5 +89,5 @@ def main() -> None:
     print(f"pandas, pyarrow and dask: {len(table)} rows each, written and read while servers died")
 
 
-if __name__ == "__main__":  # dask's processes import this file
+if __name__ == "__main__":  # dask's worker processes import this file, and must not run main()
     main()

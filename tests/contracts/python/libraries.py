@@ -1,4 +1,7 @@
-"""What people do with pandas, pyarrow, dask, zarr, xarray, datasets and universal_pathlib, with $SHOAL_CONFIG."""
+"""Tests typical uses of pandas, pyarrow, dask, zarr, xarray, datasets and universal_pathlib on Shoal.
+
+$SHOAL_CONFIG names the cluster.
+"""
 from __future__ import annotations
 
 import os
@@ -53,14 +56,14 @@ def of_zarr() -> None:
     assert (again[30:120, 7] == array[30:120, 7]).all()
     data = xarray.Dataset({"heat": (("x", "y"), array)}, {"x": range(200), "y": range(200)})
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # of metadata that are not consolidated
+        warnings.simplefilter("ignore")  # silences the warnings about zarr's consolidated metadata
         data.to_zarr(f"{FOLDER}/data.zarr")
         xarray.testing.assert_equal(xarray.open_zarr(f"{FOLDER}/data.zarr").load(), data)
 
 
 def of_datasets() -> None:
     with tempfile.TemporaryDirectory() as home:
-        os.environ.update(HF_HUB_OFFLINE="1", HF_HOME=home)  # it reads them when it is imported
+        os.environ.update(HF_HUB_OFFLINE="1", HF_HOME=home)  # datasets reads these variables when it is imported
         import datasets
         TABLE[:3].to_json(f"{FOLDER}/rows/a.jsonl", orient="records", lines=True)
         TABLE[:3].to_csv(f"{FOLDER}/rows/a.csv.gz", index=False)
@@ -93,5 +96,5 @@ def main() -> None:
     print("done")
 
 
-if __name__ == "__main__":  # dask's processes import this file
+if __name__ == "__main__":  # dask's worker processes import this file, and must not run main()
     main()

@@ -1,6 +1,6 @@
-"""Eight processes read many small files, as those of a training do, while a chunkserver is killed: loader.py FILES.
+"""Reads many small files in eight processes, as an ML data loader does, and kills a chunkserver: loader.py FILES.
 
-The cluster is that of $SHOAL_CONFIG, and its directory $SHOAL_DIR.
+$SHOAL_CONFIG names the cluster's configuration file, and $SHOAL_DIR its directory.
 """
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def make(fs: shoal.FileSystem, number: int) -> None:
 
 
 def read(fs: shoal.FileSystem, numbers: range, begun: "multiprocessing.synchronize.Event") -> int:
-    """Counts the files that are right."""
+    """Reads the files `numbers`, and returns how many have the right content. Sets `begun` after a tenth of them."""
     right = 0
     for number in numbers:
         with fs.open(path_of(number), "rb") as file:
@@ -53,8 +53,8 @@ def main() -> None:
         fs.makedirs(f"/loader/{directory}")
     with ThreadPoolExecutor(16) as pool:
         list(pool.map(lambda number: make(fs, number), range(count)))
-    # Half of them are forked with the connection, half get it by pickle.
-    spawning = multiprocessing.get_context("spawn")  # whose locks both can use
+    # Half of the workers are forked, and inherit `fs`. The others are spawned, and get it by pickle.
+    spawning = multiprocessing.get_context("spawn")  # its events and queues work in both forked and spawned processes
     begun, results, workers = spawning.Event(), spawning.SimpleQueue(), []
     start = time.monotonic()
     for worker in range(WORKERS):

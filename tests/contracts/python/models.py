@@ -1,4 +1,4 @@
-"""What the random comparisons share: a local directory, one with the same path in the cluster, and their names."""
+"""Shared code of the random tests that make the same calls on a local directory and on the same path in the cluster."""
 from __future__ import annotations
 
 import errno
@@ -25,7 +25,7 @@ contents = strategies.binary(max_size=20)
 
 
 def rule(**arguments: Any) -> Callable[[Callable[..., None]], Any]:
-    """A step; it also gets `data`, to draw from what there is."""
+    """Like Hypothesis's stateful.rule, but the method also gets `data`, with which it can draw from existing paths."""
     decorator: Callable[[Callable[..., None]], Any] = stateful.rule(data=strategies.data(), **arguments)
     return decorator
 
@@ -40,7 +40,10 @@ def run(machine: type, examples: int) -> None:
 
 
 def tree(files: Any, top: str) -> dict[str, Any]:
-    """All below a directory of the module os or of a FileSystem. Names of one file tell the first of them."""
+    """Describes the tree at `top`, read through `files`, which is the module os or a shoal.FileSystem.
+
+    Maps each path to its mode, its content, and the first path found for the same inode, which reveals hard links.
+    """
     found: dict[str, Any] = {}
     first: dict[int, str] = {}
     todo = [""]
@@ -84,18 +87,21 @@ def same_error(expected: BaseException, actual: BaseException) -> bool:
 
 
 def both_missing(expected: BaseException, actual: BaseException) -> bool:
-    """Where the model says only that there is no such file, Shoal says why."""
+    """Like same_error, but where the local call raises only FileNotFoundError, Shoal may give a more specific errno."""
     return same_error(expected, actual) or (isinstance(expected, FileNotFoundError) and isinstance(actual, OSError) and
                                             actual.errno in (errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG))
 
 
 def both_refuse(expected: BaseException, actual: BaseException) -> bool:
-    """shutil raises the error of whichever way it has tried last."""
+    """Accepts any two OSErrors as equal, since shutil tries several ways and raises the error of the last one."""
     return same_error(expected, actual) or (isinstance(expected, OSError) and isinstance(actual, OSError))
 
 
-class Twins(stateful.RuleBasedStateMachine):  # type: ignore[misc]  # Hypothesis need not be installed
-    """Does the same in `top` here and in the cluster. Paths, and so absolute links and results, are equal."""
+class Twins(stateful.RuleBasedStateMachine):  # type: ignore[misc]  # mypy may run without Hypothesis installed
+    """A state machine that makes the same calls in a local directory and in the cluster, and compares the results.
+
+    The directory has the same path, `top`, in both, so that absolute links and returned paths are equal too.
+    """
     connection: Optional[shoal.FileSystem] = None
 
     def __init__(self) -> None:
@@ -104,7 +110,7 @@ class Twins(stateful.RuleBasedStateMachine):  # type: ignore[misc]  # Hypothesis
         self.outer = os.path.realpath(tempfile.mkdtemp(prefix="shoal-"))
         self.watched, self.top = f"{self.outer}/watched", f"{self.outer}/watched/above/top"
         files: Any
-        for files in (os, self.files):  # something of each kind to begin with
+        for files in (os, self.files):  # start both trees with directories, files, symbolic links and a hard link
             files.makedirs(f"{self.top}/a/t1")
             for path in ("a/b", "a/t1/b", "a/t[1]", "t1"):
                 with (open if files is os else files.open)(f"{self.top}/{path}", "wb") as file:
@@ -126,13 +132,13 @@ class Twins(stateful.RuleBasedStateMachine):  # type: ignore[misc]  # Hypothesis
         return sorted(f"{here}/{name}" for here, folders, others in os.walk(self.top) for name in folders + others)
 
     def is_inside(self, path: str) -> bool:
-        """Neither .. nor a link leads out of `top`, at any step of the path."""
+        """Returns whether `path` stays inside `top` at every step, in spite of ".." and symbolic links."""
         parts = path[len(self.top):].replace("\0", "").split("/")
         steps = [os.path.realpath(self.top + "/".join(parts[:count + 1])) for count in range(1, len(parts))]
         return all(f"{step}/".startswith(f"{self.top}/") for step in steps)
 
     def path(self, data: Any, ends: tuple[str, ...]) -> str:
-        """Something that exists, or a name in it, with one of `ends`."""
+        """Draws an existing path, or a name below one. Sometimes appends one of the suffixes `ends`."""
         there = self.existing()
         folders = [self.top] + [path for path in there if os.path.isdir(path)]
         kind = data.draw(strategies.sampled_from(["old"] * 5 + ["new"] * 4 + ["below"]))

@@ -1,4 +1,4 @@
-"""Examples of what shoal.FileSystem has in common with os, io and shutil, and of what differs."""
+"""Tests by example where shoal.FileSystem behaves like os, io and shutil, and where it differs."""
 from __future__ import annotations
 
 import array

@@ -1,4 +1,6 @@
-"""Bytes outlive the ways in which processes end, and neither forks nor threads get in each other's way."""
+"""Checks that written data survives the various ways in which a Python process exits, and that the binding is safe with
+forks and threads.
+"""
 from __future__ import annotations
 
 import fcntl
@@ -15,7 +17,7 @@ import pytest
 import shoal
 from shoal._library import Handle
 
-WRITES = {  # none of them closes
+WRITES = {  # programs that write and flush, but never close the file
     "text": "f = files.open(path, 'w'); f.write('bytes'); f.flush()",
     "buffer": "f = files.open(path, 'wb'); f.write(b'bytes'); f.flush()",
     "update": "f = files.open(path, 'a+b'); f.write(b'bytes'); f.flush()",
@@ -52,7 +54,8 @@ def test_bytes_outlive_the_process(files: shoal.FileSystem, top: str) -> None:
         with files.open(f"{top}/{name}") as file:
             return file.read().strip()
 
-    with ThreadPoolExecutor(len(cases)) as pool:  # at once: each waits for the leases of a process that is gone
+    # Run the cases in parallel, since a read may have to wait until the leases of the exited process have expired.
+    with ThreadPoolExecutor(len(cases)) as pool:
         left = {name: pool.submit(what_is_left, name) for name in cases}
     assert {name: found.result() for name, found in left.items()} == dict.fromkeys(cases, "bytes")
 

@@ -1,4 +1,7 @@
-"""Random calls of shoal:// against fsspec's LocalFileSystem. `Model` adds the differences that docs/use/python.md lists."""
+"""Compares random calls on Shoal's fsspec file system with the same calls on fsspec's LocalFileSystem.
+
+`Model` adapts LocalFileSystem to the differences that docs/use/python.md lists.
+"""
 from __future__ import annotations
 
 import glob
@@ -21,7 +24,7 @@ depths = one_of([None, None, None, 1, 2])
 
 
 def escaped(path: str) -> str:
-    """For fsspec's glob, to which the names that exist would be patterns, too."""
+    """Escapes glob characters in the leading part of `path` that exists, since Shoal takes existing names literally."""
     parts = path.split("/")
     count = max(count for count in range(len(parts) + 1) if count < 2 or os.path.lexists("/".join(parts[:count])))
     return "/".join([*map(glob.escape, parts[:count]), *parts[count:]])
@@ -33,7 +36,7 @@ def is_pattern(path: str) -> bool:
                for number, part in enumerate(parts))
 
 
-class Model(LocalFileSystem):  # type: ignore[misc]  # fsspec has no types
+class Model(LocalFileSystem):  # type: ignore[misc]  # fsspec has no type annotations
     def glob(self, path: str, **options: Any) -> Any:
         if not is_pattern(path):
             return [path.rstrip("/")] if self.exists(path) else []
@@ -42,7 +45,7 @@ class Model(LocalFileSystem):  # type: ignore[misc]  # fsspec has no types
 
     def expand_path(self, path: Any, *arguments: Any, **options: Any) -> Any:
         if options.get("assume_literal") and path and not any(map(self.exists, path)):
-            return []  # fsspec looks below what a pattern has matched
+            return []  # fsspec is recursing into a pattern's matches; if none of them exists, that is no error
         return super().expand_path(path, *arguments, **options)
 
     def matches(self, paths: Any) -> list[list[str]]:
@@ -62,7 +65,7 @@ class Model(LocalFileSystem):  # type: ignore[misc]  # fsspec has no types
     def copy(self, *arguments: Any, **options: Any) -> None:
         with mock.patch.object(self, "cp_file") as planned:
             super().copy(*arguments, **options)
-        holds: dict[Any, Any] = {}  # whose bytes a file has got
+        holds: dict[Any, Any] = {}  # for each target file, the inode of the source that is copied to it
         for source, target in (call.args for call in planned.call_args_list):
             if os.path.isfile(source) and not os.path.isdir(target):
                 origin = os.stat(source).st_ino
@@ -126,7 +129,8 @@ class Calls(models.Twins):
         if data.draw(booleans):
             folders = [self.top] + [one for one in self.existing() if os.path.isdir(one) and self.is_inside(one)]
             path = data.draw(one_of(folders)) + data.draw(one_of(PATTERNS))
-        # Where the model can't tell a name from a pattern: behind a link, and after another pattern.
+        # Avoid paths in which the model can't tell a literal name from a pattern: those with glob characters in a name
+        # after a symbolic link, or after another pattern.
         odd = [part for part in path[len(self.top):].split("/") if part in models.NAMES and glob.has_magic(part)]
         head = os.path.commonprefix([escaped(path), path]) != path and os.path.realpath(path) != path.rstrip("/")
         usable = self.is_inside(path) and (not is_pattern(path) or not (head or len(odd) > 1))
@@ -142,7 +146,7 @@ class Calls(models.Twins):
     def auto_mkdir(self, data: Any, on: bool) -> None:
         self.model, self.fs = Model(auto_mkdir=on), fsspec.filesystem("shoal", auto_mkdir=on)
 
-    # ---- one path ----
+    # ---- calls on single paths ----
 
     @rule(call=one_of(["exists", "isdir", "isfile", "islink", "rm_file", "rmdir", "head", "tail", "read_bytes"]))
     def plain(self, data: Any, call: str) -> None:
@@ -181,7 +185,7 @@ class Calls(models.Twins):
     def transaction(self, data: Any, commit: bool, value: bytes) -> None:
         path = self.path(data, ("/",)).rstrip("/")
         if os.path.islink(path) or os.path.isdir(path) or not os.path.isdir(os.path.dirname(path)):
-            return  # the model finds out only at the end, or never
+            return  # for such a path, LocalFileSystem fails only at the commit, or not at all
 
         def do(fs: Any) -> None:
             with fs.transaction:
@@ -191,15 +195,18 @@ class Calls(models.Twins):
                     raise KeyError
 
         existed, before = os.path.exists(path), models.tree(os, self.watched)
-        if commit and existed:  # else shutil.move writes into it if the temporary file is on another device
+        # Remove the old file first. If LocalFileSystem's temporary file is on another device, its shutil.move would
+        # overwrite the old file in place instead of replacing it.
+        if commit and existed:
             self.both("rm_file", path)
             existed = False
         self.compare(("transaction", path, commit), lambda: do(self.model), lambda: do(self.fs))
         assert commit or models.tree(self.files, self.watched) == before
         if commit:
-            self.both("chmod", path, 0o644)  # the model remembers the first umask that it has seen
+            # Make the modes equal, since LocalFileSystem keeps using the first umask that it has read.
+            self.both("chmod", path, 0o644)
 
-    # ---- looking ----
+    # ---- listing and globbing ----
 
     @rule(depth=depths, flag=booleans)
     def listing(self, data: Any, depth: Any, flag: bool) -> None:
@@ -219,7 +226,7 @@ class Calls(models.Twins):
         self.both("expand_path", pattern, recursive=recursive, maxdepth=depth)
         self.both("cat", pattern, on_error="omit")
 
-    # ---- many paths ----
+    # ---- calls on lists of paths and on patterns ----
 
     @rule(recursive=booleans)
     def rm(self, data: Any, recursive: bool) -> None:
@@ -234,7 +241,10 @@ class Calls(models.Twins):
             self.both("mv", sources, target, alike=models.both_refuse)
 
     def is_comparable(self, sources: Any, recursive: bool, depth: Any) -> bool:
-        """Not where the model overwrites one copy with another, or takes what a directory has for the directory."""
+        """Returns False for copies that LocalFileSystem gets wrong, and that therefore can't be compared with Shoal's.
+
+        In those it overwrites one copy with another, or mistakes a directory's contents for the directory itself.
+        """
         with mock.patch("fsspec.spec.has_magic", is_pattern):
             found = models.outcome(lambda: self.model.expand_path(sources, recursive, depth))
         others = [path for path in found if not os.path.isdir(path)] if isinstance(found, list) else []
@@ -246,7 +256,8 @@ class Calls(models.Twins):
     @rule(recursive=booleans, depth=depths)
     def copy(self, data: Any, recursive: bool, depth: Any) -> None:
         sources, target = self.sources(data), self.path(data, ("/", "/a/"))
-        # What a link that leads nowhere, or the lack of a directory, hides from a recursive copy of the model.
+        # By default, LocalFileSystem's recursive copy ignores the errors from broken links and missing directories. If
+        # either may occur, make both file systems raise them.
         on_error = None if self.model.auto_mkdir and all(map(os.path.exists, self.existing())) else "raise"
         if self.is_comparable(sources, recursive, depth) and len(self.existing()) < 60:
             self.both("copy", sources, target, recursive=recursive, maxdepth=depth, on_error=on_error)
@@ -261,14 +272,15 @@ class Calls(models.Twins):
         os.mkdir(local)
         files.mkdir(ours)
         options = {"recursive": recursive, "maxdepth": depth}
-        # put makes another LocalFileSystem for its patterns.
+        # put creates another LocalFileSystem to expand its patterns, so make that one a Model too.
         also = mock.patch("fsspec.implementations.local.LocalFileSystem", Model)
         with mock.patch("fsspec.spec.has_magic", is_pattern), also:
             failed = self.compare((call, sources, end, options),
                                   lambda: getattr(self.model, call)(sources, local + end, **options),
                                   lambda: getattr(self.fs, call)(sources, ours + end, **options), models.both_missing)
         expected, actual = models.tree(os, local), models.tree(files, ours)
-        # The model makes the directory for a file before it finds that the file is missing.
+        # LocalFileSystem creates a target's directory before it finds that the source is missing. So after a failure,
+        # Shoal's tree may lack directories that the local one has.
         folders = {path: one for path, one in expected.items() if one[1] is None and failed}
         models.same_trees(expected, {**folders, **actual})
         shutil.rmtree(local)

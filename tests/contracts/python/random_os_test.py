@@ -1,4 +1,7 @@
-"""Random calls of shoal.FileSystem and its files, against os, io and shutil. docs/use/python.md lists what differs."""
+"""Compares random calls on shoal.FileSystem and its file objects with the same calls of os, io and shutil.
+
+docs/use/python.md lists the intended differences.
+"""
 from __future__ import annotations
 
 import errno
@@ -17,7 +20,8 @@ ENDS = ("/", "//", "/.", "/..", "/a/b", "/../b", "/./a", "\0", "x" * 256)
 one_of = strategies.sampled_from
 UNFIT = [2**63, 2**64, 2**64 + 1, -2**63 - 1, "1"]
 offsets = one_of([0, 1, 2, 5, 17, 4096, 65536, 70_001, 1 << 20, -1, -3, *UNFIT, *[(64 << 20) + 1] * models.LONG])
-permissions = one_of([0o700, 0o750, 0o777, 0o1777, 0o4755, 0o100711, 2**32 + 0o700])  # the owner may go on
+# All of these modes keep the owner's rwx bits, so that later calls can still use the file.
+permissions = one_of([0o700, 0o750, 0o777, 0o1777, 0o4755, 0o100711, 2**32 + 0o700])
 times = one_of([0, 1, -1, 1.5, -0.25, 1_700_000_001, 1_700_000_000.1, 2**64, float("nan"), "1"])
 
 
@@ -27,17 +31,18 @@ def facts(stat: os.stat_result) -> tuple[int, ...]:
 
 
 def either_fault(expected: BaseException, actual: BaseException) -> bool:
-    """A name that is too long may be noticed before or after what is wrong with the other path."""
+    """Compares the errors of a call with two paths. If both paths are bad, the error of either may be reported."""
     numbers = [getattr(error, "errno", None) for error in (expected, actual)]
     if numbers == [errno.ENOTEMPTY, errno.ENOTDIR]:
-        # rename("a/file", "a/") has both faults. Older kernels look at the slash first, and newer ones at the ancestor.
+        # rename("a/file", "a/") deserves both ENOTDIR and ENOTEMPTY. Older kernels check the trailing slash first, and
+        # newer ones that the target is an ancestor of the source. So accept either.
         source, target = (getattr(expected, name) for name in ("filename", "filename2"))
         return bool(target.endswith("/") and not os.path.isdir(source))
     return (errno.ENAMETOOLONG in numbers and None not in numbers) or models.same_error(expected, actual)
 
 
 def copy(source: str, target: str) -> None:
-    """What FileSystem.copy does: a file that exists is replaced, and a directory's parent is not made."""
+    """Does locally what FileSystem.copy should do: replaces an existing file, and creates no parent for a directory."""
     if modes.S_ISDIR(os.stat(source).st_mode):
         os.stat(os.path.dirname(target.rstrip("/")))
         shutil.copytree(source, target, symlinks=True)
@@ -83,7 +88,8 @@ class Calls(models.Twins):
     @rule(call=one_of(["rename", "replace", "link"]))
     def two_paths(self, data: Any, call: str) -> None:
         source, target = self.path(data, ENDS), self.path(data, ENDS)
-        if call != "link" or not os.path.islink(source):  # what os.link does with one depends on Python's version
+        # Whether os.link follows a symbolic link depends on Python's version.
+        if call != "link" or not os.path.islink(source):
             self.both(call, source, target)
 
     @rule(target_name=names, form=one_of(["{}", "../{}", "a/{}", "{}/", "TOP/{}", "TOP/a/{}", ".", "ITSELF"]))
@@ -114,12 +120,12 @@ class Calls(models.Twins):
                 return
             inodes = [os.lstat(f"{here}/{name}").st_ino for here, some, more in os.walk(source) for name in some + more]
             if len(set(inodes)) < len(inodes):
-                return  # hard links stay so
+                return  # Shoal's copy preserves hard links and shutil.copytree does not, so don't compare
         if self.is_inside(f"{target}/{os.path.basename(source)}"):
             self.compare(("copy", source, target), lambda: copy(source, target),
                          lambda: self.files.copy(source, target), models.both_refuse)
 
-    # ---- looking ----
+    # ---- stat and listings ----
 
     @rule(follow=strategies.booleans())
     def stat(self, data: Any, follow: bool) -> None:
@@ -178,7 +184,7 @@ class Calls(models.Twins):
           flags=one_of([0, 0, 1, 2, 2**32]), call=one_of(["setxattr", "getxattr", "listxattr", "removexattr"]))
     def xattr(self, data: Any, call: str, name: str, value: bytes, flags: int) -> None:
         if getattr(models.outcome(lambda: os.getxattr(self.top, "user.a")), "errno", None) == errno.ENOTSUP:
-            return  # the local file system has none
+            return  # the local file system has no extended attributes
         path = self.path(data, ("/",))
         if call == "listxattr":
             self.both(call, path, then=lambda found: sorted(one for one in found if one.startswith("user.")))
@@ -195,7 +201,8 @@ class Calls(models.Twins):
         buffering = buffering if "b" in mode else buffering or 1
 
         def begin(function: Any) -> Any:
-            # What Python's own buffer does after an append depends on its size, so both get the same.
+            # What Python's buffered files do after an append depends on the buffer's size. So give the local
+            # line-buffered file the size that Shoal's binding uses.
             resized = function is open and buffering == 1
             pair.append(file := function(path, mode, BUFFER if resized else buffering, **options))
             if resized:

@@ -1,4 +1,4 @@
-"""The chunkservers of the cluster in $SHOAL_DIR are killed, and started again."""
+"""Kills and restarts the chunkservers of the development cluster in $SHOAL_DIR."""
 from __future__ import annotations
 
 import os
@@ -13,7 +13,7 @@ def kill(number: int) -> None:
 
 
 def start() -> None:
-    """All run again, and everything has its copies."""
+    """Restarts the killed servers, and waits until every chunk has all its replicas again."""
     subprocess.run(["shoal", "dev", "start", "--dir", os.environ["SHOAL_DIR"], "--no-mount"], check=True,
                    stdout=subprocess.DEVNULL)
     until = time.monotonic() + 120

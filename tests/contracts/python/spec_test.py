@@ -1,4 +1,7 @@
-"""Examples for shoal:// that fsspec's own tests lack. They run with the oldest fsspec that is supported, too."""
+"""Tests Shoal's fsspec file system in cases that fsspec's own tests lack.
+
+These tests must also pass with the oldest supported version of fsspec.
+"""
 from __future__ import annotations
 
 import errno
@@ -18,7 +21,7 @@ import shoal.spec
 
 
 def make(fs: Any, top: str, *names: str) -> None:
-    """Each file has its name for its content."""
+    """Creates the files `names` under `top`, each with its own name as its content."""
     for name in names:
         fs.pipe_file(f"{top}/{name}", name.encode())
 

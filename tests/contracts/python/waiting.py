@@ -1,4 +1,4 @@
-"""Signals end the waiting for servers and locks, and a warning says why connecting takes long."""
+"""Checks that a signal interrupts a wait for a server or a lock, and that a warning says why connecting is slow."""
 from __future__ import annotations
 
 import fcntl
@@ -13,7 +13,7 @@ import shoal
 
 def connecting() -> None:
     with socket.socket() as nobody:
-        nobody.bind(("127.0.0.1", 0))  # and does not listen
+        nobody.bind(("127.0.0.1", 0))  # reserves a port without listening, so connections are refused
         address = f"127.0.0.1:{nobody.getsockname()[1]}"
         program = f"import shoal; shoal.FileSystem(meta='{address}', timeout=60)"
         with subprocess.Popen([sys.executable, "-c", program], stderr=subprocess.PIPE, text=True) as child:
@@ -21,7 +21,7 @@ def connecting() -> None:
             warning = child.stderr.readline()
             assert address in warning and "refused" in warning, warning
             child.send_signal(signal.SIGINT)
-            _, rest = child.communicate(timeout=20)  # long before it would give up
+            _, rest = child.communicate(timeout=20)  # well before the child's own timeout of 60 s
     assert child.returncode == -signal.SIGINT and rest.endswith("KeyboardInterrupt\n"), rest
     assert "still connecting" not in rest, "it warns more than once"
 
@@ -31,12 +31,12 @@ class Alarm(Exception):
 
 
 def locking() -> None:
-    """The alarm rings while the lock is waited for, also the second time, and leaves no lock behind."""
+    """A signal handler's exception must interrupt a blocked flock, twice in a row, and must leave no lock behind."""
     with shoal.FileSystem() as fs:
         fs.open("/waiting", "w").close()
 
         def ring(*_: object) -> None:
-            fs.stat("/waiting")  # a handler may use what it interrupts
+            fs.stat("/waiting")  # a signal handler may use the FileSystem whose call it has interrupted
             raise Alarm
 
         signal.signal(signal.SIGALRM, ring)

@@ -1,10 +1,12 @@
-"""The cells of the fault matrix: whose directory, which file in it, what happens to it, and when."""
+"""Lists the cases ("cells") of the fault matrix. Each names a server's role, a file in its data directory, a fault, and
+whether the server runs when the fault strikes.
+"""
 
 import itertools
 from typing import NamedTuple
 
 WHOLE = "directory"
-PART = "part"  # of an erasure-coded chunk
+PART = "part"  # the target that stands for one part of an erasure-coded chunk
 DATABASE = {
     "lock": "lock",
     "db-log": "db/*.log",
@@ -15,7 +17,7 @@ DATABASE = {
     "notes": "check.*",
 }
 MEMBER = {**DATABASE, "member": "standby/member", "standby-log": "standby/log.*"}
-# By role: the kinds of files, and the pattern of their names.
+# For each server role: the kinds of file in its data directory, each with a glob pattern that finds them.
 FILES = {
     "chunkserver": {
         "lock": "lock",
@@ -36,10 +38,12 @@ FILES = {
     "etcd": {"settings": "etcd.json", "wal": "data/member/wal/*.wal", "db": "data/member/snap/db"},
 }
 OF_BOTH = ("missing", "empty", "older", "other-server", "other-cluster", "read-only")
-OF_LOCKS = ("missing", "read-only")  # they have no bytes
+OF_LOCKS = ("missing", "read-only")  # the faults for lock files, which have no content to damage
 OF_FILES = ("cut-short", "bit-flipped")
-OF_DISKS = ("snapshot", "no-bytes", "no-inodes")  # snapshot: older, and copied while the server ran
-# stopped: only that server. all-stopped: every server; it stops last and starts first.
+# Faults only for a whole data directory. "snapshot" puts back an older copy that was made while the server ran.
+OF_DISKS = ("snapshot", "no-bytes", "no-inodes")
+# When the fault strikes: while the victim server runs, while only the victim is stopped, or while all servers are
+# stopped. In the last case, the victim stops after the others (except for the etcds) and starts first.
 TIMES = ("running", "stopped", "all-stopped")
 
 

@@ -1,4 +1,4 @@
-"""Erasure-coded files beside those of the writer."""
+"""Adds erasure-coded files to a case of the fault matrix, besides the replicated files that writer.py creates."""
 
 import json
 import pathlib
@@ -13,7 +13,7 @@ CODE, MACHINES = "2+2", 4
 
 
 class ColdFiles:
-    """Every chunkserver has a part of each, and any two of them suffice."""
+    """Four files with a 2+2 erasure code. Each of the four chunkservers has one part of each; any two parts suffice."""
 
     def __init__(self, cluster: Cluster, chance: random.Random) -> None:
         self.cluster, self.chance, self.model = cluster, chance, Model()
@@ -38,7 +38,8 @@ class ColdFiles:
         chunks = [json.loads(self.shoal("stat", f"shoal:/{name}", "--json"))["chunks"][0] for name in self.model.files]
         assert all(chunk["code"] == CODE for chunk in chunks), chunks
         patterns = [f"chunkserver-*/chunks/{chunk['chunk_hex'][-2:]}/{chunk['chunk_hex']}.*" for chunk in chunks]
-        await_that(  # else the fault might hit a file that nobody needs
+        # Wait until the replicas that the parts replace are deleted, or the fault might hit a file that nobody needs.
+        await_that(
             "the old forms are deleted",
             lambda: all(len(list(self.cluster.folder.glob(pattern))) == MACHINES for pattern in patterns),
         )

@@ -1,4 +1,4 @@
-"""Does to a server's directory what a cell of the matrix says."""
+"""Injects the fault of one case of the fault matrix into a server's data directory."""
 
 import contextlib
 import errno
@@ -12,7 +12,7 @@ from cells import FILES, PART, WHOLE, Cell
 
 
 class NoSuchFile(Exception):
-    """The directory has no file of the cell's kind that the fault would change."""
+    """Raised if the data directory has no file of the wanted kind that the fault would change."""
 
 
 def run(*command: str | pathlib.Path) -> None:
@@ -20,7 +20,7 @@ def run(*command: str | pathlib.Path) -> None:
 
 
 def copy(source: pathlib.Path, target: pathlib.Path) -> None:
-    """Of a running etcd, files may vanish meanwhile."""
+    """Copies a directory tree. Ignores errors, since a running etcd may delete files during the copy."""
     subprocess.run(["cp", "-aT", "--sparse=always", source, target], stderr=subprocess.DEVNULL)
 
 
@@ -29,7 +29,10 @@ def empty(folder: pathlib.Path) -> None:
 
 
 def put_on_own_disk(folder: pathlib.Path, image: pathlib.Path, before: pathlib.Path) -> None:
-    """ext4 on a loop device, which goes with the namespace. The original stays as `before`."""
+    """Copies `folder` onto a new ext4 on a loop device, which is mounted in its place.
+
+    The original directory is kept as `before`. The mount goes away with the test's mount namespace.
+    """
     folder.rename(before)
     folder.mkdir()
     run("mkfs.ext4", "-q", "-m", "0", "-N", "4096", "-J", "size=4", image, "4G")
@@ -56,9 +59,10 @@ def fill(folder: pathlib.Path, fault: str) -> None:
 def harm_directory(fault: str, folder: pathlib.Path, source: pathlib.Path | None) -> None:
     if fault == "missing":
         run("umount", "--lazy", folder)
-        folder.rename(folder.with_suffix(".gone"))  # a running server may have put something there already
+        # Rename instead of rmdir, since a running server may already have created files there.
+        folder.rename(folder.with_suffix(".gone"))
     elif fault == "read-only":
-        run("mount", "-o", "remount,abort", folder)  # as after an error of the disk
+        run("mount", "-o", "remount,abort", folder)  # makes ext4 read-only, as after a disk error
     elif fault in ("no-bytes", "no-inodes"):
         fill(folder, fault)
     else:
@@ -80,13 +84,19 @@ def files_in(folder: pathlib.Path, cell: Cell) -> list[pathlib.Path]:
 
 
 def used_places(file: pathlib.Path) -> list[int]:
-    """Where it has bytes other than zero: most files of servers are sparse or preallocated."""
+    """Returns the offsets of the nonzero bytes in the file's first 2 MiB.
+
+    Faults aim at those, since most files of servers are sparse or preallocated.
+    """
     with open(file, "rb") as reader:
         return list(itertools.compress(itertools.count(), reader.read(2 << 20)))
 
 
 def replace_file(files: list[pathlib.Path], sources: list[pathlib.Path], chance: random.Random) -> pathlib.Path:
-    """By one of the same name where there is one; written over as cp does it, or renamed into place as rsync does."""
+    """Replaces one of `files` with a different file from `sources`, of the same name if possible. Returns its path.
+
+    At random, the file is overwritten in place, as cp does, or replaced by a rename, as rsync does.
+    """
     pairs = [(file, source) for file in files for source in sources if file.name == source.name]
     pairs = pairs or list(itertools.product(files, sources))
     chance.shuffle(pairs)
@@ -109,7 +119,7 @@ def harm_file(fault: str, files: list[pathlib.Path], chance: random.Random) -> p
     if fault == "missing":
         file.unlink()
     elif fault == "read-only":
-        run("chattr", "+i", file)  # root ignores modes
+        run("chattr", "+i", file)  # make it immutable, since root ignores permission bits
     elif fault == "empty":
         os.truncate(file, 0)
     elif fault == "cut-short":
@@ -122,7 +132,10 @@ def harm_file(fault: str, files: list[pathlib.Path], chance: random.Random) -> p
 
 
 def harm(cell: Cell, folder: pathlib.Path, source: pathlib.Path | None, chance: random.Random) -> pathlib.Path:
-    """`source`: the directory that an older or foreign copy comes from. Gives what was harmed."""
+    """Injects the cell's fault into the data directory `folder`, and returns the path that was harmed.
+
+    For faults that put an older or foreign copy in place, `source` is the directory that the copy comes from.
+    """
     if cell.target == WHOLE:
         harm_directory(cell.fault, folder, source)
         return folder

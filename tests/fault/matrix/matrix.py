@@ -1,8 +1,9 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""The fault matrix: one fault at a time in a server's directory, on a real cluster with a writer at work.
+"""The fault matrix: injects one fault at a time into a server's data directory, while a program writes to the cluster.
 
-A cell is ROLE/FILE/FAULT/TIME. None may lose acknowledged data silently, return wrong bytes, or say "All is well"
-wrongly; what the redundancy covers may not even give an error. Each cell has namespaces of its own. Needs root.
+Each case, or "cell", is named ROLE/FILE/FAULT/TIME. In no cell may Shoal lose acknowledged data silently, return wrong
+bytes, or wrongly say "All is well". A fault that the cluster's redundancy covers must not even cause an error. Each
+cell runs on a real cluster, in namespaces of its own. Needs root.
 
     matrix.py build/bin --list
     matrix.py build/bin 'chunkserver/directory/older/*' 'lone/table/*/stopped'
@@ -25,12 +26,12 @@ import traceback
 from cells import FILES, PART, Cell, all_cells
 from trial import OUTCOMES, Trial
 
-LIMIT = 400  # seconds for a cell
+LIMIT = 400  # seconds after which a cell's run is killed, and fails
 FAILED = "FAILED"
 
 
 def inside(programs: pathlib.Path, cell: Cell, seed: int, snapshots: bool, code: bool, folder: pathlib.Path) -> None:
-    """The last line of the output is the outcome."""
+    """Runs one cell, inside its new namespaces. Prints the outcome as the last line of output, and exits."""
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8G", "matrix", folder], check=True)
     trial = Trial(programs, folder, cell, seed, snapshots, code)
@@ -48,7 +49,7 @@ def inside(programs: pathlib.Path, cell: Cell, seed: int, snapshots: bool, code:
 
 
 def variant(cell: Cell, seed: int, share: float, code_share: float) -> tuple[bool, bool]:
-    """Whether the cell runs with snapshots, and with coded files."""
+    """Decides from the seed whether the cell runs with snapshots, and whether with erasure-coded files."""
     snapshots = random.Random(f"{seed} {cell} snapshots").random() < share
     code = cell.target == PART or random.Random(f"{seed} {cell} code").random() < code_share
     return snapshots, code
@@ -61,7 +62,7 @@ def outside(programs: pathlib.Path, cell: Cell, seed: int, share: float, code_sh
         tempfile.TemporaryDirectory(prefix="shoal-") as folder,
         tempfile.TemporaryFile("w+", errors="replace") as output,
     ):
-        # The shell is the namespace's first process, and reaps the servers that end.
+        # Start the cell through bash, which becomes PID 1 of the new namespace, and reaps the servers that exit.
         subprocess.run(
             [
                 "timeout",

@@ -1,7 +1,7 @@
-"""Old copies and damage under metaservers, and what operators are told.
+"""Tests metaservers whose data is damaged or replaced by an old copy, and what Shoal then tells the operator.
 
-The matrix asks only that nothing is lost; these tests also say how the cluster gets well. They use the etcd that PATH
-has first, and need no root.
+The fault matrix (matrix.py) only requires that no data is lost; these tests also check how the cluster recovers. They
+use the first etcd in PATH, and do not need root.
 """
 import contextlib
 import fcntl
@@ -27,7 +27,7 @@ WITHIN = 60  # seconds
 
 
 class CheckedSite(Site):
-    """A cluster, and a local copy of what was written to it."""
+    """A test cluster that keeps a local copy of the files written to it, so that they can be verified later."""
 
     def put_files(self, name: str, count: int) -> None:
         local = self.top / "written" / name
@@ -90,7 +90,7 @@ def the_last_to_stop_has_no_etcd(site: CheckedSite) -> None:
 def a_standby_finds_damage_before_it_takes_over(site: CheckedSite) -> None:
     victim = site.metaservers[1]
     site.put_files("first", 100)
-    site.restart_until_whole(victim)  # LevelDB writes a table
+    site.restart_until_whole(victim)  # a restart makes LevelDB write a table file, which flip_bits needs
     site.stop(victim)
     site.flip_bits(victim)
     site.start(victim)
@@ -129,7 +129,8 @@ def the_only_one_in_sync_comes_back_older(site: CheckedSite) -> None:
     older = site.snapshot(last)
     site.put_files("files", 20)
     site.stop(*site.chunkservers)
-    # Of two members one may leave, so that the record names the other alone.
+    # Shrink the cluster to two metaservers. Only then does a stopped one leave the in-sync set even if just one
+    # remains, so that etcd's record names `last` as the only metaserver in sync.
     site.expect(0, "Removed", "meta", "standby", "remove", first)
     assert holds_within(WITHIN, lambda: site.standbys().get("etcd_problem") == "" and not site.pid(first))
     site.stop(second)
@@ -157,7 +158,8 @@ def a_standby_and_its_etcd_come_back_two_restarts_older(site: CheckedSite) -> No
 def an_etcd_that_was_copied_with_its_sockets_is_replaced(site: CheckedSite) -> None:
     etcd = site.folder / "etcd-2"
     site.stop("etcd-2")
-    with site.frozen("metaserver-2"):  # else it finds its sockets missing, and makes them anew
+    # Otherwise the metaserver would notice that its sockets are gone, and recreate them.
+    with site.frozen("metaserver-2"):
         before = etcd.rename(site.folder.parent / "etcd-before")
         copy(before, etcd)
         shutil.rmtree(etcd / "data")
@@ -169,7 +171,7 @@ def an_etcd_that_was_copied_with_its_sockets_is_replaced(site: CheckedSite) -> N
 def a_damaged_primary_hands_over_and_copies_anew(site: CheckedSite) -> None:
     victim = site.metaservers[1]
     site.put_files("files", 400)
-    site.restart_until_whole(victim)  # LevelDB writes a table
+    site.restart_until_whole(victim)  # a restart makes LevelDB write a table file, which flip_bits needs
     site.expect(0, "is the primary", "meta", "switch-to", victim)
     site.expect_whole()
     site.flip_bits(victim)
@@ -198,14 +200,20 @@ def a_learner_has_no_vote(site: CheckedSite) -> None:
 
 
 def strand_in_take_over(site: CheckedSite) -> str:
-    """Returns a new primary whose first transaction waits for a standby that is gone. No etcd runs to leave it out."""
+    """Makes a standby get stuck while it takes over as primary, and returns its name.
+
+    Its first transaction waits for the other standby, which is dead. It can't remove that standby from the in-sync set,
+    since no etcd runs.
+    """
     primary = site.standbys()["primary"]
     standbys = [name for name in site.metaservers if name != primary]
     with contextlib.ExitStack() as stack:
-        # A new primary reads its events before that transaction, and open(2) waits while the file is leased.
+        # A new primary opens events.old before its first transaction. Take a Linux file lease on each standby's file,
+        # so that this open(2) blocks, and the takeover pauses there.
         files = {name: stack.enter_context(open(site.folder / name / "events.old", "wb")) for name in standbys}
         for file in files.values():
-            fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)  # ignored, whereas SIGIO would end this process
+            # SIGURG is ignored, whereas the default SIGIO would kill the test.
+            fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)
             fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
 
         def waiting() -> list[str]:
@@ -271,14 +279,17 @@ def alone_it_comes_back_older(site: CheckedSite) -> None:
     assert holds_within(WITHIN, lambda: kept.exists() and kept.read_text() >= durable)
     site.stop(*site.servers)
     site.put_back(older)
-    for _ in range(3):  # each start raises its transaction numbers
+    for _ in range(3):  # each start raises the old copy's transaction numbers, yet it must still be detected
         site.start(*site.servers)
         assert holds_within(WITHIN, lambda: "it is an older copy" in site.shoal("health").stdout)
         site.stop(*site.servers)
 
 
 def alone_it_catches_up_in_numbers(site: CheckedSite) -> None:
-    """The copy is started as often as the real metadata was, and does more before a chunkserver comes."""
+    """An old copy of the metadata must be detected even if its counters have caught up with the real metadata's.
+
+    The copy is started as often as the real one was, and executes more transactions before a chunkserver connects.
+    """
     site.stop("metaserver")
     older = site.snapshot("metaserver")
     site.start("metaserver")

@@ -1,4 +1,4 @@
-"""One cell of the matrix on a new cluster. An AssertionError says which promise was broken."""
+"""Runs one case of the fault matrix on a new cluster. An AssertionError says which guarantee was broken."""
 
 import errno
 import pathlib
@@ -16,14 +16,16 @@ from support.wait import holds_within
 from writer import Model, Writer
 
 HEALS_WITHIN = 20  # seconds
-NOTICED_WITHIN = 5  # seconds, in which a running server looks at its directory and its etcd, and status tells of it
-IDLE = 25  # seconds without a write, after which a chunkserver doubts nothing when it is killed
+# Seconds that a running server may take to notice a fault in its directory or etcd, and to report it.
+NOTICED_WITHIN = 5
+# Seconds without writes, after which a chunkserver has marked its replicas clean, and trusts them after a crash.
+IDLE = 25
 CRASH = re.compile(r"CHECK failed|Sanitizer|runtime error: |terminate called")
 
-# How a cell may end.
-HEALS = "heals"  # all is well again, and that is true
-REPORTED = "reported"  # status says that something is wrong
-AT_NEXT_START = "reported at the next start"  # the running server had no reason to read it
+# The outcomes with which a case of the matrix passes.
+HEALS = "heals"  # `shoal status` says that all is well again, and the checks confirm it
+REPORTED = "reported"  # `shoal status` says that something is wrong
+AT_NEXT_START = "reported at the next start"  # the running server had no reason to read the harmed file
 NO_FILE = "no such file"
 OUTCOMES = (HEALS, REPORTED, AT_NEXT_START, NO_FILE)
 
@@ -46,7 +48,7 @@ class Trial:
         self.historian: Historian | None = None
         self.cold = ColdFiles(cluster, self.chance) if code else None
 
-    # The simulator overrides the next five (tests/sim/matrix_cell.py).
+    # The simulator's version of this class (tests/sim/matrix_cell.py) overrides the next five methods.
 
     def new_cluster(self, programs: pathlib.Path, name: str) -> Cluster:
         return Cluster(programs, self.folder / name, *self.shape)
@@ -96,12 +98,13 @@ class Trial:
             self.cold.create()
         if self.snapshots:
             seed = self.chance.getrandbits(32)
-            # Clones would want a copy on every server, which is more than the code is worth.
+            # Don't clone the erasure-coded files, which are in "cold". A clone would ask for a replica on every
+            # chunkserver, and the 2+2 code survives fewer failures than that, so the shared chunks could not be coded.
             program, config = cluster.programs / "shoal", cluster.folder / "shoal.conf"
             self.historian = Historian(program, config, mount, seed, uncloned="cold")
             self.historian.begin()
             self.historian.round()
-        cluster.stop(self.victim)  # a new start also makes LevelDB write a table
+        cluster.stop(self.victim)  # the restart also makes a metaserver's LevelDB write a table file that can be harmed
         self.prepare_disk()
         cluster.start(self.victim)
         assert holds_within(60, cluster.is_whole), "not well before the fault"
@@ -116,7 +119,10 @@ class Trial:
             assert holds_within(60, self.cluster.is_whole), f"not well after the switch to {metaserver}"
 
     def source(self, writer: Writer) -> pathlib.Path | None:
-        """The directory from which the fault takes what it puts there. The writer goes on after it was made."""
+        """Returns the directory from which the fault takes an older or foreign copy, or None if it needs none.
+
+        More data is written after the copy is made, so that the copy is out of date.
+        """
         source = None
         if self.cell.fault == "other-cluster":
             other = self.new_cluster(self.cluster.programs, "other")
@@ -134,7 +140,9 @@ class Trial:
             source = self.folder / "older"
         elif self.cell.fault in ("snapshot", "other-server"):
             source, server = self.folder / "copy", self.victim if self.cell.fault == "snapshot" else self.others[0]
-            writer.begin_stage()  # the first write after a restart raises a chunk's version, by which a copy is known
+            # Write before making the copy. The first write after a restart raises a chunk's version, so an earlier copy
+            # would be recognized as old by its versions alone.
+            writer.begin_stage()
             writer.wait()
             if self.cell.role == "chunkserver" and self.cell.fault == "snapshot":
                 time.sleep(IDLE)
@@ -153,7 +161,8 @@ class Trial:
         cluster, when = self.cluster, self.cell.time
         rest = [server for server in cluster.servers if server != self.victim]
         writer.begin_stage()
-        # One by one, so that each knows of those that went before it; the etcds note that, and go last.
+        # Stop the servers one by one, so that each learns which have stopped before it. The etcds record that, so stop
+        # them last.
         stopping = {"running": [], "stopped": [self.victim], "all-stopped": [*reversed(rest), self.victim]}[when]
         for server in sorted(stopping, key=lambda name: name in cluster.etcds):
             cluster.stop(server)
@@ -168,7 +177,8 @@ class Trial:
         assert mount or may_fail, "can't mount"
         if not mount or not model.check(mount, may_fail):
             return False
-        # Snapshots include the coded files, so they are checked when those are.
+        # Snapshots include the erasure-coded files. So if there are any, check the snapshots only in the call that
+        # checks those files.
         return bool(self.cold and model is not self.cold.model) or self.check_history(mount, may_fail)
 
     def check_all(self, model: Model, may_fail: bool = False) -> bool:
@@ -176,7 +186,10 @@ class Trial:
         return (not self.cold or self.check(self.cold.model, may_fail)) and readable
 
     def check_victim(self, model: Model, may_fail: bool = False) -> None:
-        """Stops the other chunkservers, so that readers have no choice."""
+        """Checks the files with the other chunkservers stopped, so that reads must use the harmed one.
+
+        Erasure-coded files need two parts, so they are checked while one other chunkserver still runs.
+        """
         if self.cold:
             self.cluster.stop(*self.others[1:])
             self.check(self.cold.model, may_fail)
@@ -184,7 +197,7 @@ class Trial:
         self.check(model, may_fail)
 
     def check_history(self, mount: pathlib.Path, may_fail: bool) -> bool:
-        """As Model.check, for snapshots and clones."""
+        """Checks that snapshots and clones are unchanged. Returns False after a read error that `may_fail` allows."""
         try:
             if self.historian:
                 self.historian.verify(mount)
@@ -237,7 +250,8 @@ class Trial:
         return outcome
 
     def prove(self, model: Model) -> None:
-        """All is said to be well: then the server that was harmed can do without the others."""
+        """Verifies a report that all is well: the files must be readable when the cluster depends on the harmed server.
+        """
         cluster = self.cluster
         if self.historian:
             self.historian.shoal("meta", "check")

@@ -1,4 +1,4 @@
-"""A program at work in a mount, and the model of what it was told."""
+"""The workload of the fault matrix: a process that writes files in a mount, and a model of its acknowledged writes."""
 
 import dataclasses
 import errno
@@ -11,17 +11,18 @@ from support.mounted import fsync
 from support.wait import holds_within
 
 BLOCK = 4096
-STEPS = 40  # of a stage
-SIZES = (100, 5000, 70_000, 300_000)  # small ones lie in packs
+STEPS = 40  # file operations in each stage of the workload
+SIZES = (100, 5000, 70_000, 300_000)  # in bytes; a chunkserver stores the small ones together in pack files
 
 
 @dataclasses.dataclass
 class Model:
-    files: dict[str, bytes] = dataclasses.field(default_factory=dict)  # acknowledged
+    files: dict[str, bytes] = dataclasses.field(default_factory=dict)  # each file's acknowledged content
     unsynced: set[str] = dataclasses.field(default_factory=set)  # written and closed, without fsync
+    # For each file whose last change failed: the content that it would have if that change had succeeded.
     failed: dict[str, bytes] = dataclasses.field(
         default_factory=dict
-    )  # what a change that gave an error would have left
+    )
     errors: list[str] = dataclasses.field(default_factory=list)
 
     def allows(self, name: str, found: bytes) -> bool:
@@ -33,7 +34,10 @@ class Model:
         )
 
     def check(self, mount: pathlib.Path, may_fail: bool = False) -> bool:
-        """Whether all could be read. A file that is missing or has other bytes is never allowed."""
+        """Reads the files through `mount`, and returns whether all were readable.
+
+        Read errors are tolerated only if `may_fail`. A missing file or wrong content always raises AssertionError.
+        """
         errors = 0
         for name in self.files:
             try:
@@ -42,7 +46,7 @@ class Model:
                 assert error.errno != errno.ENOENT, f"{name} was acknowledged, and is gone"
                 assert may_fail, f"{name} can't be read: {error}"
                 errors += 1
-                if errors == 3:  # each may take the mount's whole timeout
+                if errors == 3:  # give up, since each failing read may take the mount's whole timeout
                     break
                 continue
             assert self.allows(name, found), (
@@ -52,10 +56,14 @@ class Model:
 
 
 class Writer:
-    """In a process of its own: one that has files open in the mount can't start a server, which would close them."""
+    """Creates and changes files in a mount, in a process of its own.
+
+    If the test's process had files open in the mount, starting a server would close them in the child process, and that
+    close could wait for the very server that is being started.
+    """
 
     def __init__(self, mount: pathlib.Path, seed: int, context: Any = None) -> None:
-        """`context`: multiprocessing.dummy puts it in a thread instead."""
+        """Starts the writer's process. With `context` set to multiprocessing.dummy, starts a thread instead."""
         self.mount, self.chance, self.model = mount, random.Random(seed), Model()
         context = context or multiprocessing.get_context("fork")
         self.steps, self.allowed, self.ending = context.Value("L", 0), context.Semaphore(0), context.Event()
@@ -66,7 +74,7 @@ class Writer:
         self.process.start()
 
     def begin_stage(self) -> None:
-        """After it the writer waits, so a fast machine writes no more than a slow one."""
+        """Lets the writer do STEPS more operations. It then waits, so a fast machine writes no more than a slow one."""
         self.given += STEPS
         for _ in range(STEPS):
             self.allowed.release()
@@ -95,7 +103,8 @@ class Writer:
             else "create"
         )
         creates = kind in ("create", "close")
-        # The files that are changed move on with the stage: some differ from an older copy, and are then left alone.
+        # Each stage changes a later window of 12 files. So some files differ from an older copy of a server's
+        # directory, and are not written again after that copy is put back.
         first = self.steps.value // STEPS * 4
         name = f"file-{self.steps.value}" if creates else chance.choice(list(model.files)[first : first + 12])
         old = model.files.get(name, b"")

@@ -50,7 +50,7 @@ import org.junit.rules.TestName;
 import shoal.Client;
 import shoal.Location;
 
-/** java.nio.file on a cluster. */
+/** Tests Shoal's provider for java.nio.file on a real cluster. */
 public class FilesTest {
     @Rule
     public final TestName name = new TestName();
@@ -90,7 +90,7 @@ public class FilesTest {
         assertTrue(Files.getFileStore(home).getUsableSpace() > 0);
     }
 
-    /** The same calls on local files give the same results and exceptions. */
+    /** A fixed list of calls must give the same results and exceptions on Shoal as on local files. */
     @Test
     public void resultsAreThoseOfLocalFiles() throws IOException {
         List<String> there = results(home);
@@ -183,7 +183,8 @@ public class FilesTest {
                         : String.valueOf(got instanceof java.util.Set<?> set ? new java.util.TreeSet<>(set) : got);
             } catch (IOException | RuntimeException error) {
                 Class<?> kind = error.getClass();
-                // Where the JDK has no exception of its own, neither name nor number counts.
+                // For some errors, the JDK's default provider throws a generic exception, while Shoal may throw a more
+                // specific one. So report all of these classes as FileSystemException.
                 boolean plain = kind.getName().startsWith("shoal.") || kind == java.nio.file.NotDirectoryException.class
                         || kind == java.nio.file.FileSystemLoopException.class || kind == IOException.class;
                 result = plain ? "FileSystemException" : kind.getSimpleName();
@@ -232,7 +233,7 @@ public class FilesTest {
         assertFalse(Files.exists(home.resolve("gone")));
     }
 
-    /** Each line is whole, and none is lost, though all write at the same time. */
+    /** Four threads append to one file at the same time. No line may be lost, or mixed with another. */
     @Test
     public void appendsOfMany() throws Exception {
         Path file = home.resolve("log");
@@ -269,7 +270,8 @@ public class FilesTest {
             FileLock lock = one.lock(0, 10, false);
             assertThrows(OverlappingFileLockException.class, () -> two.tryLock(5, 10, false));
             assertNotNull(two.tryLock(10, 5, false));
-            // Another client is another process to the servers.
+            // The servers treat a second client like another process. But it is in the same JVM, so its overlapping
+            // lock must still throw OverlappingFileLockException.
             try (FileSystem other = FileSystems.newFileSystem(URI.create("shoal://" + meta()), Map.of("name", "other"));
                     FileChannel three = FileChannel.open(other.getPath(file.toString()), READ, WRITE)) {
                 assertThrows(OverlappingFileLockException.class, three::tryLock);
@@ -283,7 +285,7 @@ public class FilesTest {
         }
     }
 
-    /** Interrupting a thread ends its wait for a lock, and for servers, and closes nothing. */
+    /** An interrupt must end a thread's wait for a lock or for a server, and must leave the channel open. */
     @Test
     public void interruptsEndTheWaiting() throws Exception {
         Path file = Files.createFile(home.resolve("locked"));
@@ -307,7 +309,7 @@ public class FilesTest {
         }
     }
 
-    /** A program that has a lock until its input ends. */
+    /** A program that locks a file, prints "L", and holds the lock until its standard input ends. */
     public static final class Holder {
         private Holder() {}
 
@@ -327,7 +329,7 @@ public class FilesTest {
                 .redirectError(ProcessBuilder.Redirect.INHERIT);
     }
 
-    /** A cluster at an address that is taken, and where nobody listens. */
+    /** Returns the URI of a cluster that can't be reached: binds `taken` to a free port, but does not listen there. */
     private static URI absent(Socket taken) throws IOException {
         taken.bind(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0));
         return URI.create("shoal://127.0.0.1:" + taken.getLocalPort());
@@ -364,7 +366,10 @@ public class FilesTest {
         assertEquals("rw-r-----", PosixFilePermissions.toString(Files.getPosixFilePermissions(copy)));
     }
 
-    /** Names are bytes: those that are no UTF-8 can be used like all others, and the rest is what other programs see. */
+    /**
+     * Unusual file names, including one that is not valid UTF-8, must work like all others. A valid Unicode name must
+     * be stored as UTF-8, so that other programs find the file.
+     */
     @Test
     public void oddNames() throws Exception {
         List<String> names = List.of("caf\uDCE9", "\uD83D\uDC1F", "a\nb", " ", "-", "\uFFFD", "%41");
@@ -375,7 +380,8 @@ public class FilesTest {
             assertEquals(names.stream().sorted().toList(), found.map(path -> path.getFileName().toString()).sorted().toList());
         }
         Process list = new ProcessBuilder("shoal", "cat", "shoal:" + home + "/\uD83D\uDC1F").start();
-        // The JVM may have no letters but those of ASCII for arguments.
+        // Check the output only in a UTF-8 locale. In others, the JVM may be unable to pass the non-ASCII name as an
+        // argument.
         if (System.getProperty("sun.jnu.encoding").equals("UTF-8")) {
             assertEquals("x", new String(list.getInputStream().readAllBytes(), StandardCharsets.UTF_8));
         }
@@ -394,7 +400,7 @@ public class FilesTest {
         assertEquals(2, places.get(0).hosts().size());
     }
 
-    /** As on a local disk: what was written is there, though nobody closed the file. */
+    /** As on a local disk, written data must survive if a program exits without closing the file. */
     @Test
     public void exitWithoutClose() throws Exception {
         Path file = home.resolve("file");
@@ -404,7 +410,10 @@ public class FilesTest {
         assertEquals("written", Files.readString(file));
     }
 
-    /** A program that ends without closing its file, while one thread of it is at work, and another waits for a server. */
+    /**
+     * A program that writes a file and exits without closing it, while one of its threads keeps making calls and
+     * another waits for an unreachable server.
+     */
     public static final class Leaver {
         private Leaver() {}
 

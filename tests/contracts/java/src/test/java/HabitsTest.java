@@ -38,7 +38,9 @@ import org.junit.Test;
 import org.junit.rules.TestName;
 import org.junit.rules.Timeout;
 
-/** What programs are used to from local files, where a difference would cost them bytes or make them wait for ever. */
+/**
+ * Tests behaviour of local files that programs rely on, where a difference in Shoal would lose data or cause a hang.
+ */
 public class HabitsTest {
     @Rule
     public final TestName name = new TestName();
@@ -54,7 +56,7 @@ public class HabitsTest {
         file = Files.writeString(home.resolve("file"), "kept");
     }
 
-    /** The same cluster by another name. */
+    /** Opens the test's cluster as a second FileSystem, by naming its metaserver in the URI. */
     private static FileSystem another(Map<String, String> options) throws IOException {
         return FileSystems.newFileSystem(URI.create("shoal://" + FilesTest.meta()), options);
     }
@@ -153,7 +155,7 @@ public class HabitsTest {
         assertEquals("xxxtkept", Files.readString(file));
     }
 
-    /** Whether it is in two buffers or in a large one. */
+    /** Concurrent appends must not interleave, whether a record is passed in one large buffer or in two buffers. */
     @Test
     public void whatIsAppendedStaysInOnePiece() throws Exception {
         int size = (1 << 20) + 10;
@@ -214,7 +216,10 @@ public class HabitsTest {
         assertEquals(0, program.waitFor());
     }
 
-    /** A program whose calls fail, and which names many options. */
+    /**
+     * A program that connects with many options and makes calls that fail, so that -Xcheck:jni checks those native
+     * paths.
+     */
     public static final class Failer {
         private Failer() {}
 

@@ -24,10 +24,10 @@ import org.junit.AssumptionViolatedException;
 import org.junit.experimental.runners.Enclosed;
 import org.junit.runner.RunWith;
 
-/** Hadoop's own tests of what a file system has to do. docs/use/java.md names those that are left out. */
+/** Runs Hadoop's own contract tests for file systems on Shoal. docs/use/java.md says which are left out. */
 @RunWith(Enclosed.class)
 public class HadoopContractsTest {
-    /** What ContractOptions asks: the answers are those of HDFS, but for the places that have a reason. */
+    /** Tells Hadoop's tests which features (ContractOptions) Shoal supports. They are mostly those of HDFS. */
     static class Contract extends AbstractFSContract {
         private static final String[] YES = {"is-case-sensitive", "supports-append", "supports-atomic-rename",
             "supports-block-locality", "supports-seek", "supports-strict-exceptions", "supports-unix-permissions",

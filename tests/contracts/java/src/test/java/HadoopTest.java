@@ -30,7 +30,7 @@ import org.apache.hadoop.security.UserGroupInformation;
 import org.junit.Test;
 import shoal.Client;
 
-/** What Hadoop's contracts leave out. */
+/** Tests the parts of Shoal's Hadoop FileSystem that Hadoop's own contract tests do not cover. */
 public class HadoopTest {
     private static final Path HOME = new Path("shoal:/hadoop");
     private final Configuration conf = new Configuration();
@@ -65,7 +65,10 @@ public class HadoopTest {
         assertEquals(0, fs.getFileBlockLocations(fs.getFileStatus(file), 1000, 1).length);
     }
 
-    /** As Spark's checkpoints do it: whoever reads sees the old file or the new one. */
+    /**
+     * FileContext.rename must replace an existing file only if OVERWRITE is given. Spark's checkpoints use that call to
+     * replace a file atomically.
+     */
     @Test
     public void contextsReplaceAtOnce() throws IOException {
         Path from = write("new", "new");
@@ -167,7 +170,7 @@ public class HadoopTest {
     }
 
     @Test
-    @SuppressWarnings("deprecation") // the calls without a path are, and are still used
+    @SuppressWarnings("deprecation") // the overloads without a path are deprecated, but programs still use them
     public void defaultReplicationIsWhatNewFilesGet() throws IOException {
         assertEquals(2, fs.getDefaultReplication());
         assertEquals(2, fs.getServerDefaults(HOME).getReplication());
@@ -192,7 +195,8 @@ public class HadoopTest {
         }
         assertEquals(List.of("a", "b", "c", "d", "loop", "noon"),
                 Arrays.stream(fs.listStatus(directory)).map(file -> file.getPath().getName()).toList());
-        assertTrue(fs.delete(directory, true));  // one of Hadoop's tests walks the whole file system
+        // Remove the odd links, since one of Hadoop's contract tests walks the whole file system.
+        assertTrue(fs.delete(directory, true));
     }
 
     @Test
@@ -203,7 +207,7 @@ public class HadoopTest {
         assertEquals("x", read(new Path(HOME, "slash/to/from/file")));
     }
 
-    /** Files belong to Hadoop's user, and that one's permissions count. */
+    /** New files must belong to the user that Hadoop acts as (doAs), and that user's permissions must apply. */
     @Test
     public void otherUsers() throws Exception {
         org.junit.Assume.assumeTrue("needs root", UserGroupInformation.getCurrentUser().getShortUserName().equals("root"));

@@ -9,14 +9,14 @@ import java.util.List;
 import java.util.function.Function;
 import org.junit.Test;
 
-/** Paths and patterns mean the same as those of the JDK for local files. */
+/** Checks that Shoal's Path objects and glob patterns behave like those of the JDK's default file system. */
 public class PathsTest {
     private static final FileSystem SHOAL = Path.of(URI.create("shoal:/")).getFileSystem();
     private static final FileSystem LOCAL = FileSystems.getDefault();
     private static final List<String> PATHS = List.of("", "/", ".", "..", "a", "/a", "a/b", "/a/b", "a//b/", "//a", "/a/..",
             "a/../..", "./a", "a/./b/../c", "/../a", "..a", "a/b/c/d", "/a/b/c", ".a", "b c", "é/ü");
 
-    /** The result as text, or the kind of its exception. */
+    /** Runs `work` on `fs`, and returns its result as text, or the class name of the exception that it throws. */
     private static String result(FileSystem fs, Function<FileSystem, Object> work) {
         try {
             return String.valueOf(work.apply(fs));

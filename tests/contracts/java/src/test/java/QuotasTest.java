@@ -27,7 +27,7 @@ import org.apache.hadoop.fs.PathIsNotDirectoryException;
 import org.junit.After;
 import org.junit.Test;
 
-/** Quotas and snapshots through `hadoop fs`, FileSystem, FileContext and Files. */
+/** Tests quotas and snapshots through `hadoop fs`, Hadoop's FileSystem and FileContext, and java.nio.file.Files. */
 public class QuotasTest {
     private static final long DONT_SET = Long.MAX_VALUE;
     private static final long RESET = -1;
@@ -53,7 +53,10 @@ public class QuotasTest {
         }
     }
 
-    /** What `hadoop fs` prints, with single spaces. */
+    /**
+     * Runs a `hadoop fs` command, and returns its output with whitespace collapsed. In the command and in the output,
+     * TOP stands for the test's directory.
+     */
     private String shell(String command) throws Exception {
         PrintStream old = System.out;
         ByteArrayOutputStream said = new ByteArrayOutputStream();

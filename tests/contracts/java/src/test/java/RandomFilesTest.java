@@ -13,9 +13,12 @@ import org.junit.rules.TemporaryFolder;
 import shoal.Client;
 import shoal.ShoalException;
 
-/** Random calls of java.nio.file give the same results, exceptions and tree as with the default provider. */
+/**
+ * Checks that random java.nio.file calls give the same results, exceptions and final tree on Shoal as on local files.
+ */
 public class RandomFilesTest {
-    // Of a move that has two faults: EBUSY ("a/."), EINVAL (into itself), ENAMETOOLONG.
+    // If a move is wrong in two ways, Shoal may report one of these errnos where the JDK reports the other error: EBUSY
+    // (for "a/."), EINVAL (a directory moved into itself) or ENAMETOOLONG.
     private static final List<Integer> FOUND_FIRST = List.of(16, 22, 36);
 
     @Rule
@@ -47,7 +50,8 @@ public class RandomFilesTest {
             Steps.Step step = left > 0 ? steps.next() : new Steps.Step("the tree", Side::tree);
             boolean wasThere = step.replaced() != null && Files.exists(model.path(step.replaced()), LinkOption.NOFOLLOW_LINKS);
             Object wanted = model.run(step.call());
-            // The default provider removes what is in the way of a move that then fails. Shoal would keep it.
+            // The JDK's default provider deletes the target of a move even if the move then fails. Shoal would keep the
+            // target, so delete it there too, to keep both trees equal.
             if (wasThere && wanted instanceof IOException && !Files.exists(model.path(step.replaced()), LinkOption.NOFOLLOW_LINKS)) {
                 Files.delete(ours.path(step.replaced()));
             }

@@ -25,11 +25,12 @@ import java.util.stream.Stream;
 import shoal.ShoalException;
 
 /**
- * One of the two directories that are compared, with the files that are open there. Names are written as in a URI: only so
- * does the default provider take all bytes, whatever the locale is.
+ * One of the two directories that RandomFilesTest compares, local or in Shoal, with the files that are open there. File
+ * names are given percent-encoded, as in a URI, since only then does the JDK accept any bytes in any locale.
  */
 final class Side implements Closeable {
-    private static final Instant RECENTLY = Instant.now().minusSeconds(86_400); // times before it were set by the test
+    // Any earlier mtime was set explicitly by the test, and can be compared.
+    private static final Instant RECENTLY = Instant.now().minusSeconds(86_400);
     private static final Set<Class<?>> PLAIN = Set.of(IOException.class, FileSystemException.class);
     private static final Set<Class<?>> FINER = Set.of(IOException.class, ShoalException.class, NotDirectoryException.class,
             FileSystemLoopException.class, DirectoryNotEmptyException.class, java.nio.file.AccessDeniedException.class);
@@ -45,10 +46,13 @@ final class Side implements Closeable {
         this.home = home;
     }
 
-    /** Where the default provider has no class for an error, Shoal may have one. */
+    /**
+     * Returns whether Shoal's result `got` matches the local result `wanted`. Where the JDK throws a generic exception,
+     * Shoal may throw a more specific one.
+     */
     static boolean same(Object wanted, Object got) {
         if (Runtime.version().feature() > 17 && wanted instanceof IOException && got instanceof NotDirectoryException) {
-            return true; // later versions have other exceptions for a name below a file
+            return true; // after Java 17, the JDK throws other exceptions for a path that leads through a regular file
         }
         if (wanted instanceof Exception) {
             return wanted.getClass() == got.getClass() || PLAIN.contains(wanted.getClass()) && FINER.contains(got.getClass());
@@ -56,7 +60,7 @@ final class Side implements Closeable {
         return wanted.equals(got);
     }
 
-    /** The exception, or else a text that is the same on both sides. */
+    /** Makes the call. Returns its exception, or else its result as a text that does not depend on the directory. */
     Object run(Call call) {
         try {
             return describe(call.on(this));
@@ -71,7 +75,7 @@ final class Side implements Closeable {
         return home.resolve(target(name));
     }
 
-    /** As it is stored in a link. One that begins with a slash begins at this directory. */
+    /** Converts `name` to a symbolic link's target. A leading slash in `name` stands for the test's directory. */
     Path target(String name) {
         Path path = name.startsWith("/") ? home : home.getFileSystem().getPath("");
         for (String part : name.split("/")) {
@@ -112,7 +116,7 @@ final class Side implements Closeable {
         return value instanceof FileChannel ? "a channel" : String.valueOf(value);
     }
 
-    /** A line for everything that is there. */
+    /** Closes the open files, and returns a description of the whole tree, with one line for each entry. */
     String tree() throws IOException {
         close();
         Map<String, String> lines = new TreeMap<>();

@@ -26,7 +26,10 @@ import java.util.function.BiFunction;
 import java.util.function.Supplier;
 import java.util.stream.IntStream;
 
-/** Makes up the calls of one sequence. It has few names, so that they meet; {@link Side} says how they are written. */
+/**
+ * Generates one sequence of random file system calls. It uses only four file names, so that the calls often hit the
+ * same files. The names are percent-encoded, as in a URI.
+ */
 final class Steps {
     private static final List<String> ODD = List.of("a", ".a", "..a", "a.", "...", "b%5B1%5D", "b1", "*", "%20", "a%20b", "-r",
             "new%0Aline", "back%5Cslash", "%2541", "a:b", "caf%E9", "%FF%FE", "%C3%A9", "e%CC%81", "%F0%9F%90%9F",
@@ -35,10 +38,11 @@ final class Steps {
     private final Random random;
     private final List<String> names;
     private final List<String> used = new ArrayList<>();
-    // Links lead to "." and "/", or paths through "..". With both they would leave the directory.
+    // If true, paths may contain "..". If false, symbolic links may point to "." or to the test's top directory. Both
+    // together could lead out of that directory.
     private final boolean upwards;
 
-    /** `replaced`: the name that a move may replace, or null. */
+    /** One call, with its description in `what`. For a move, `replaced` is the target's name; otherwise it is null. */
     record Step(String what, Side.Call call, String replaced) {
         Step(String what, Side.Call call) {
             this(what, call, null);
@@ -50,8 +54,10 @@ final class Steps {
     }
 
     Steps(long seed) {
-        random = new Random(new java.util.SplittableRandom(seed).nextLong()); // neighbouring seeds would begin alike
-        int first = random.nextInt(ODD.size()); // neighbours, which may be taken for each other
+        // Scramble the seed, since Random gives similar first values for consecutive seeds.
+        random = new Random(new java.util.SplittableRandom(seed).nextLong());
+        // Use four consecutive names, since neighbours in ODD are easily confused.
+        int first = random.nextInt(ODD.size());
         names = IntStream.range(first, first + 4).mapToObj(i -> ODD.get(i % ODD.size())).toList();
         upwards = random.nextBoolean();
     }
@@ -60,7 +66,7 @@ final class Steps {
         return all.get(random.nextInt(all.size()));
     }
 
-    /** Some of them, and perhaps one twice. */
+    /** Returns up to `most` random elements of `all`, possibly with repeats. */
     private <T> List<T> some(int most, List<? extends T> all) {
         List<T> chosen = new ArrayList<>();
         for (int left = random.nextInt(most + 1); left > 0; left--) {
@@ -146,7 +152,8 @@ final class Steps {
         List<OpenOption> options = some(2, all);
         options.addAll(some(5, List.of(StandardOpenOption.READ, StandardOpenOption.WRITE, StandardOpenOption.CREATE)));
         if (options.contains(StandardOpenOption.CREATE_NEW)) {
-            options.add(StandardOpenOption.WRITE); // else the default provider follows links that it was told not to
+            // Without WRITE, the JDK's default provider would follow a link in spite of NOFOLLOW_LINKS.
+            options.add(StandardOpenOption.WRITE);
         }
         return new Step("file " + slot + ": open " + name + " " + options, s -> {
             boolean directory = Files.isDirectory(s.path(name));
@@ -188,7 +195,7 @@ final class Steps {
                     return List.of(f.transferTo(at, data.length, Channels.newChannel(to)), to.toByteArray());
                 }),
                 step.apply("transferFrom", f -> f.transferFrom(Channels.newChannel(new ByteArrayInputStream(data)),
-                        Math.min(at, f.size()), 9000)), // behind the end, versions of the JDK differ
+                        Math.min(at, f.size()), 9000)), // JDK versions differ for a position beyond the end
                 step.apply("position", f -> f.position(at)),
                 step.apply("truncate", f -> f.truncate(at)),
                 step.apply("lock", f -> {

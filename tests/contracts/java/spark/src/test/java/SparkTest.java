@@ -16,7 +16,7 @@ import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.SparkSession;
 import org.junit.Test;
 
-/** A job of Spark whose tables are in a cluster, which loses a server while they are written, and one while they are read. */
+/** Runs a Spark job on a table in Shoal. One chunkserver is killed during a write, and another before a read. */
 public class SparkTest {
     private static final long ROWS = 2_000_000;
     private static final String TABLE = "shoal:/spark/table";
@@ -35,7 +35,7 @@ public class SparkTest {
                 .redirectError(ProcessBuilder.Redirect.INHERIT).start().waitFor();
     }
 
-    /** All run again, and everything has its copies. */
+    /** Restarts the killed servers, and waits until every chunk has all its replicas again. */
     private static void startServers() throws Exception {
         assertEquals(0, shoal("dev", "start", "--dir", System.getenv("SHOAL_DIR"), "--no-mount"));
         long until = System.nanoTime() + TimeUnit.MINUTES.toNanos(2);
@@ -48,17 +48,17 @@ public class SparkTest {
     private static void write(SparkSession spark, SaveMode mode) {
         Dataset<Row> rows = spark.range(ROWS).withColumn("part", col("id").mod(7)).withColumn("text",
                 org.apache.spark.sql.functions.sha2(col("id").cast("string"), 256));
-        // Small groups, so that bytes flow from the beginning.
+        // Use small Parquet row groups, so that data reaches the file system from the start, not only when a task ends.
         rows.write().mode(mode).option("parquet.block.size", 1 << 20).partitionBy("part").parquet(TABLE);
     }
 
-    /** Bytes below the table's directory, also those of tasks that are not done. */
+    /** Returns the total size of the files under the table's directory, including those of unfinished tasks. */
     private static long size(SparkSession spark) throws IOException {
         org.apache.hadoop.fs.Path table = new org.apache.hadoop.fs.Path(TABLE);
         try {
             return table.getFileSystem(spark.sparkContext().hadoopConfiguration()).getContentSummary(table).getLength();
         } catch (FileNotFoundException error) {
-            return 0; // it has just been begun, or a task was just done
+            return 0; // the directory does not exist yet, or a task has just moved its files
         }
     }
 
