@@ -109,8 +109,7 @@ class Work:
 
 
 def look(mixed: Mixed, written: dict[str, bytes]) -> None:
-    """Makes a new mount of each version. Each writes a file, adds it to `written`, and checks all files in `written`.
-    """
+    """Makes a new mount of each version. Each writes a file, adds it to `written`, and checks all those files."""
     roots = {version: mixed.mount(version, shared=True) for version in mixed.versions}
     for root in roots.values():
         written[root.name] = os.urandom(300_000)

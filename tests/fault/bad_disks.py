@@ -52,8 +52,7 @@ class BadDisks(unittest.TestCase):
         return self.disk(server, "-t", "tmpfs", "-o", options, "tmpfs")
 
     def ext4(self, server: str, *options: str) -> pathlib.Path:
-        """Mounts a new ext4 as the server's data directory. At 6 GB, it has enough room for clients to buffer writes.
-        """
+        """Mounts a new ext4 as the server's data directory. Its 6 GB are enough to let clients buffer writes."""
         image = self.own / f"{server}.img"
         run("mkfs.ext4", "-q", "-J", "size=4", "-E", "lazy_itable_init,lazy_journal_init", *options, image, "6G")
         return self.disk(server, "-o", "loop,noinit_itable", image)
@@ -76,8 +75,7 @@ class BadDisks(unittest.TestCase):
         assert holds_within(30, condition), self.ask("health")
 
     def append(self, name: str, size: int) -> None:
-        """Appends `size` random bytes to the file. If `write` and `close` succeed, records them for `verify` to check.
-        """
+        """Appends `size` random bytes to the file. If `write` and `close` succeed, records them for `verify`."""
         data = random.Random(f"{name} {len(self.accepted.get(name, b''))}").randbytes(size)
         with open(self.mount / name, "ab", buffering=0) as file:
             at = 0

@@ -1,5 +1,7 @@
-"""The order of the subfolders, as docs/internals/architecture.md states it: a source includes only from its own folder
-and from those before it."""
+"""Checks the order of source folders in docs/internals/architecture.md.
+
+Within a top-level folder, a source file may include only from its own subfolder, and from those listed before it.
+"""
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,7 +13,7 @@ SOURCES = (".h", ".cc")
 
 
 def orders(root: Path) -> dict[str, list[str]]:
-    """The subfolders of each top folder, lowest first."""
+    """Reads the table in architecture.md, and returns each top-level folder's subfolders, lowest layer first."""
     page = root / PAGE
     section = page.read_text().partition(HEADING + "\n")[2].partition("\n## ")[0] if page.exists() else ""
     return {top: re.findall(r"`(\w+)`", folders) for top, folders in ROW.findall(section)}

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Which Go tools/go runs, with scripts in the place of Go and a module proxy on this machine."""
+"""Tests whether tools/go runs the installed Go or downloads one, using fake Go programs and a local module proxy."""
 
 import base64
 import concurrent.futures
@@ -20,7 +20,7 @@ VERSION = "v0.0.1-go1.30.0.linux-amd64"
 
 
 def toolchain(program: str) -> tuple[bytes, str]:
-    """The module as a zip file, and its checksum."""
+    """Returns a fake Go toolchain module whose `go` runs the shell code `program`: its zip file and its checksum."""
     files = {"bin/go": f"#!/bin/sh\n{program}\n", "pkg/tool/linux_amd64/vet": "", "src/_go.mod": "module std\n"}
     packed, sums = io.BytesIO(), ""
     with zipfile.ZipFile(packed, "w") as archive:
@@ -35,7 +35,7 @@ GOOD, CHECKSUM = toolchain('test -x "$GOROOT/pkg/tool/linux_amd64/vet" -a -e "$G
 
 
 class Proxy(http.server.BaseHTTPRequestHandler):
-    """The first part of the path chooses the answer."""
+    """A fake Go module proxy. The first part of the URL's path chooses the answer: good, forged, cut, 404 and so on."""
 
     asked: list[str] = []
 
@@ -63,7 +63,7 @@ class Go(unittest.TestCase):
             (self.root / folder).mkdir(parents=True)
         for script in ("go", "packaging/fetch-go"):
             shutil.copy(TOOLS / script, self.root / "tools" / script)
-        # The same module for every architecture.
+        # Pin the architecture in the script's copy, so that the one fake amd64 module works on any machine.
         fetch = self.root / "tools/packaging/fetch-go"
         fetch.write_text(fetch.read_text().replace("platform.machine()", "'x86_64'"))
         (self.root / "tools/packaging/go-toolchain.sum").write_text(f"golang.org/toolchain {VERSION} {CHECKSUM}\n")
@@ -84,7 +84,10 @@ class Go(unittest.TestCase):
         (self.root / "path/go").chmod(0o755)
 
     def go(self, proxies: str, *arguments: str) -> str:
-        """What it prints: its errors after "failed", if it fails. In `proxies`, ~ stands for the proxy's address."""
+        """Runs tools/go with GOPROXY set to `proxies`, in which ~ stands for the fake proxy's address.
+
+        Returns its output or, if it fails, "failed" followed by its output and errors.
+        """
         environment = {"PATH": f"{self.root}/path", "HOME": str(self.root), "GOPROXY": proxies.replace("~", self.address)}
         command = [f"{self.root}/tools/go", *(arguments or ["version"])]
         done = subprocess.run(command, env=environment, capture_output=True, text=True)

@@ -1,4 +1,4 @@
-"""A test that has skipped its long parts can still fail."""
+"""Checks that a test which skips its slow parts (runs_long_part) reports the skip, and can still fail in the rest."""
 
 import os
 import pathlib

@@ -1,4 +1,4 @@
-"""The parts of tests/runner, with scripts in the place of tests."""
+"""Tests the modules of tests/runner, with shell scripts in place of real tests."""
 
 import contextlib
 import io
@@ -86,7 +86,8 @@ class Isolation(unittest.TestCase):
     def test_it_shares_no_ports_and_leaves_no_processes(self) -> None:
         with socket.create_server(("127.0.0.1", 0)) as ours:
             listen = f"import socket; socket.create_server({ours.getsockname()})"
-            done = isolated(f'sleep 1000 & {sys.executable} -c "{listen}"')  # a survivor would keep the output open
+            # If `sleep` survived, it would keep the output pipe open, and this call would hang.
+            done = isolated(f'sleep 1000 & {sys.executable} -c "{listen}"')
         self.assertEqual(done.returncode, 0, done.stderr)
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What tools/tidy makes of sources that do not compile, in a small repository and with a stand-in for clang-tidy."""
+"""Tests how tools/tidy treats changed and broken sources, in a small repository and with a fake clang-tidy."""
 
 import pathlib
 import shutil
@@ -10,7 +10,8 @@ import unittest
 
 TIDY = pathlib.Path(__file__).resolve().parents[2] / "tools/tidy"
 
-# Like clang-tidy, it prints a fatal error as any other, and finds nothing after it.
+# A fake clang-tidy. Like the real one, it prints a fatal error like any other error, and reports no warnings after an
+# error.
 STAND_IN = f"#!{sys.executable} -S" + r"""
 import pathlib, re, sys
 unit = pathlib.Path(sys.argv[sys.argv.index("--") - 1])

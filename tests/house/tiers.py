@@ -1,4 +1,4 @@
-"""Every test has a row in tests/tiers, and no tier is over its budget: tiers.py BUILD"""
+"""Checks that every test has a row in tests/tiers, and that no tier exceeds its time budget: tiers.py BUILD"""
 
 import os
 import pathlib
@@ -13,7 +13,9 @@ def main(build: pathlib.Path) -> int:
     rows, tests = table.read(), prepare.selected(build, [])
     found = table.overdrafts(rows.values())
     found += [f"{name} has no row: add one, and measure it with --record" for name in sorted({*tests} - {*rows})]
-    if "sim_seeds_test" in tests:  # builds with a sanitizer, or for other machines, have fewer tests
+    # Look for rows without a test only in a complete build. Builds with a sanitizer, or for other machines, lack some
+    # tests, such as sim_seeds_test.
+    if "sim_seeds_test" in tests:
         found += [f"{row.name} is no test" for row in rows.values() if row.seconds and row.name not in tests]
     if not os.environ.get("SHOAL_LONG"):
         unpriced = [row.name for row in rows.values() if row.name in tests and "full" not in row.seconds]

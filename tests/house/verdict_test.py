@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""What tools/verdict makes of a run of ctest, with scripts in the place of test programs."""
+"""Tests how tools/verdict judges, repeats and summarizes a run of ctest, with shell scripts in place of test programs.
+"""
 
 import os
 import pathlib

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What tools/version says of clones and archives, and how dpkg sorts that."""
+"""Tests the versions that tools/version prints in clones and source archives, and that dpkg sorts them correctly."""
 
 import itertools
 import os
@@ -43,7 +43,7 @@ class Version(unittest.TestCase):
         return self.git("rev-parse", "HEAD")[:7]
 
     def copies(self, name: str) -> list[pathlib.Path]:
-        """The repository, a shallow clone, and an archive that is unpacked inside another repository."""
+        """Returns the repository, a shallow clone of it, and an archive of it that is unpacked in that clone."""
         shallow = self.place / name
         self.git("clone", "--quiet", "--depth", "1", f"file://{self.root}", shallow)
         self.git("archive", "--prefix", "unpacked/", "--output", self.place / "archive.tar", "HEAD")

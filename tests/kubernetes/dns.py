@@ -1,6 +1,6 @@
-"""Stands in for CoreDNS: feeds dnsmasq with the pods of headless Services. dns.py ADDRESS
+"""Replaces CoreDNS in the tests: runs dnsmasq with a record for each ready pod of a headless Service. dns.py ADDRESS
 
-While $WORK/swapped has two pods' names, each leads to the other pod, as outdated records can.
+While the file $WORK/swapped contains two pod names, each name resolves to the other pod, to imitate outdated records.
 """
 
 import signal

@@ -1,4 +1,5 @@
-"""Writes the images that the tests' pods name, as one archive for `ctr images import`: images.py BUILD ARCHIVE"""
+"""Builds the container images that the tests' pods use, as one archive for `ctr images import`: images.py BUILD ARCHIVE
+"""
 
 import hashlib
 import json
@@ -22,11 +23,14 @@ def layer(path: Path, files: dict[str, Path]) -> Path:
 
 
 def shoal_files(build: Path) -> dict[str, Path]:
-    """With this machine's libraries: the image is of the same Debian."""
+    """Returns Shoal's programs and the shared libraries that they need, keyed by their paths in the image.
+
+    This machine's libraries fit, since the base image is of the same Debian release.
+    """
     names = ("shoal", "shoal-metaserver", "shoal-chunkserver", "shoal-etcd", "shoal-csi")
     files = {f"usr/bin/{name}": build / "bin" / name for name in names}
     for name, file in re.findall(r"(\S+) => (/\S+)", subprocess.check_output(["ldd", *files.values()], text=True)):
-        files[f"usr/lib/{name}"] = Path(file)  # searched last
+        files[f"usr/lib/{name}"] = Path(file)  # /usr/lib is searched last, so the base image's own libraries win
     return files | {"usr/lib/libshoal.so.0": build / "client/libshoal.so.0", "usr/bin/shoal-s3": build / "bin/shoal-s3"}
 
 

@@ -1,4 +1,4 @@
-"""Calls to the Kubernetes that node.sh has started."""
+"""Helpers that call the Kubernetes cluster which node.sh has started, through kubectl or the API server."""
 
 import http.client
 import json
@@ -29,7 +29,7 @@ def create(kind: str, name: str, version: str = "v1", namespace: str = "default"
 
 
 def get(path: str) -> Object:
-    """Much cheaper than kubectl, for polling. Empty if there is no such object."""
+    """Returns the API object at `path`, or {} if there is none. Much cheaper than kubectl, so use it for polling."""
     connection = http.client.HTTPSConnection(API, context=ssl.create_default_context(cafile=WORK / "api.crt"))
     token = (WORK / "tokens").read_text().partition(",")[0]
     try:

@@ -1,4 +1,5 @@
-"""The life of an installation, step by step. Runs under node.sh: proofs.py [STEP...]"""
+"""Tests Shoal's Helm chart step by step, from installation to reinstallation. Runs under node.sh: proofs.py [STEP...]
+"""
 
 import json
 import sys
@@ -114,7 +115,7 @@ def kill_driver_pods() -> None:
 
 
 def outdated_dns() -> None:
-    """Two servers come back while each one's name leads to the other. They get ready only when that has passed."""
+    """Restarts two servers while DNS resolves each one's name to the other. They must be unready until DNS is right."""
     for kind in ("chunkserver", "metaserver"):
         names = [f"shoal-{kind}-1", f"shoal-{kind}-2"]
         shoal("meta", "switch-to", METASERVERS[0])
@@ -151,7 +152,7 @@ def deletion() -> None:
 
 
 def s3() -> None:
-    """One gateway's object comes from the other, also after both were switched off."""
+    """An object stored through one S3 gateway must be readable through the other, and after both were recreated."""
     def start_gateways() -> list[str]:
         run("helm", "upgrade", *options(2), "--set", "s3.enabled=true", "--wait", "--timeout", "5m")
         return [one["status"]["podIP"] for one in pods("s3")]
@@ -173,7 +174,11 @@ def s3() -> None:
 
 
 def reinstall_without_metadata() -> None:
-    """Plain manifests, three empty disks and a lost ConfigMap: nobody founds, and the manual's restore works."""
+    """Reinstalls from plain manifests, with three empty metaserver disks and without the ConfigMap shoal-founding.
+
+    No metaserver may then create a new file system, and restoring the backup as the manual says must bring back the
+    old.
+    """
     before = identity()
     run("helm", "uninstall", "shoal", "-n", "shoal")
     until("all pods are gone", lambda: not any(map(pods, PODS)))

@@ -1,4 +1,4 @@
-"""The chart's release, and what an operator does to it."""
+"""Helpers that install and upgrade Shoal's Helm release, inspect its pods, and replace their disks or kill them."""
 
 import contextlib
 import json
@@ -46,14 +46,14 @@ def as_driver(*words: str) -> str:
 
 
 def identity() -> list[object]:
-    """The file system and its keys."""
+    """Returns the cluster's id and its two keys, which must stay the same across upgrades and failures."""
     keys = [get(f"/api/v1/namespaces/shoal/secrets/shoal-{name}-key")["data"] for name in ("cluster", "driver")]
     status = kubectl("-n", "shoal", "exec", "shoal-chunkserver-0", "--", "sh", "-c", "shoal status --json; true")
     return [json.loads(status)["cluster"], keys]
 
 
 def add_disks(count: int) -> None:
-    """Local volumes that look freshly formatted."""
+    """Creates `count` local PersistentVolumes. Each has only lost+found, like a freshly formatted disk."""
     here = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}
     for _ in range(count):
         disk = WORK / f"disk-{len(list(WORK.glob('disk-*')))}"
@@ -74,7 +74,7 @@ def replace_disks(*names: str) -> None:
 
 
 def kill_container(component: str) -> None:
-    """All its processes at once, as for lack of memory. Returns when it has been restarted."""
+    """Kills all processes of the component's container at once, as the OOM killer may, and waits for its restart."""
 
     def status() -> Object:
         return dict(pods(component)[0]["status"]["containerStatuses"][0])

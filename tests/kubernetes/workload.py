@@ -1,4 +1,4 @@
-"""The pods and claims of those who use the volumes."""
+"""Helpers for the application pods and PersistentVolumeClaims that use Shoal volumes in the tests."""
 
 from kube import Object, create, get, is_ready, kubectl, shell
 from release import await_whole, until
@@ -15,7 +15,7 @@ def start(name: str, size: str, source: Object | None = None, **container: objec
 
 
 def start_pod(name: str, **container: object) -> None:
-    """Without privileges, and with the claim of its name at /data."""
+    """Starts an unprivileged pod that has the claim of the same name at /data, and waits until it is ready."""
     mounts = [{"name": "data", "mountPath": "/data"}]
     spec = {
         "restartPolicy": "Never",

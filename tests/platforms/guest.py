@@ -1,4 +1,4 @@
-"""An emulated machine at 10.0.0.2, which is reached by ssh. This network namespace is 10.0.0.1 to it."""
+"""Runs a QEMU guest at 10.0.0.2, and controls it by ssh. The guest reaches the test's network namespace at 10.0.0.1."""
 
 import pathlib
 import re
@@ -16,7 +16,7 @@ def step(what: str) -> None:
 
 
 def typed(page: str, machine: str) -> str:
-    """The manual's commands that follow the comment "on MACHINE"."""
+    """Returns the commands of the code block in docs/`page` that begins with the comment "# on `machine`"."""
     block = re.search(rf"^```\n# on {machine}\n(.+?)\n```$", (DOCS / page).read_text(), re.MULTILINE | re.DOTALL)
     assert block, f"docs/{page} has no commands for {machine}"
     return block.group(1)
@@ -29,7 +29,10 @@ def make_link() -> None:
 
 
 class Guest:
-    """It begins with a copy of the disk in `work`. What it has not written to that is lost at a power cut."""
+    """An emulated machine that boots from its own copy of the disk image in `work`.
+
+    cut_power loses whatever the guest has not yet written to that disk.
+    """
 
     def __init__(self, work: pathlib.Path, name: str) -> None:
         self._work, self._disk, self._console = work, work / f"{name}.disk", work / f"{name}.console"
@@ -70,7 +73,7 @@ class Guest:
         return self._try(script).returncode == 0
 
     def run(self, script: str, stdin: bytes = b"") -> str:
-        """As root, in one login session until `log_out`."""
+        """Runs `script` as root, asserts success, and returns the output. Calls share one ssh login until `log_out`."""
         done = self._try(script, stdin)
         output = done.stdout.decode(errors="replace")
         assert done.returncode == 0, f"exit {done.returncode} from: {script}\n{output}"
@@ -88,7 +91,10 @@ class Guest:
         subprocess.run([*self._ssh[:-1], "-O", "exit", self._ssh[-1]], stderr=subprocess.DEVNULL)
 
     def shut_down(self, script: str) -> str:
-        """The script ends with `reboot` or `poweroff`. Gives what the console shows meanwhile."""
+        """Runs `script`, which must end with `reboot` or `poweroff`, and waits until QEMU exits.
+
+        Returns the console output of that time.
+        """
         assert self._qemu
         before = self._console.stat().st_size
         with subprocess.Popen([*self._ssh, f"set -e; {script}"], stdin=subprocess.DEVNULL) as session:

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Takes machines that are installed as the manual says through reboots: reboots.py WORK OLD PROGRAMS [MACHINE...]
+"""Reboots emulated machines on which Shoal is installed as the manual says: reboots.py WORK OLD PROGRAMS [MACHINE...]
 
-boot.sh has prepared WORK. OLD has the last release's packages. The MACHINEs are `client`, `server` and `upgraded`.
+WORK is the folder that boot.sh has prepared. OLD has the last release's packages. PROGRAMS has the servers that run
+outside of the `client` machine. Each MACHINE is `client`, `server` or `upgraded`; by default all three run.
 """
 
 import contextlib
@@ -33,7 +34,7 @@ def slow(device: str) -> str:
 
 
 def prepare(guest: Guest, packages: pathlib.Path) -> str:
-    """Boots it, and gives the digest of the 29 MB in /root/data."""
+    """Boots the guest, copies the packages to it, and writes 29 MB to /root/data. Returns that file's SHA-256."""
     guest.boot()
     guest.receive(packages)
     guest.write("/etc/apt/apt.conf.d/yes", 'APT::Get::Assume-Yes "true";')
@@ -142,7 +143,7 @@ def try_upgraded(guest: Guest, work: pathlib.Path, old: pathlib.Path, _programs:
 
 
 class Servers(contextlib.ExitStack):
-    """A cluster outside of the guest, at 10.0.0.1."""
+    """A metaserver and a chunkserver that run outside of the emulated machine, which reaches them at 10.0.0.1."""
 
     def __init__(self, programs: pathlib.Path, folder: pathlib.Path) -> None:
         super().__init__()

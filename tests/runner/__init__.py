@@ -1,1 +1,1 @@
-"""What tools/test runs the tests with."""
+"""The modules with which tools/test selects, prepares and isolates tests, and searches for bugs with new seeds."""

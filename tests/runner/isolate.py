@@ -1,7 +1,7 @@
 """Runs a test with ports, processes, mounts and temporary files of its own: isolate.py NAME COMMAND...
 
-Exit status 77: the test needs what this machine lacks. Where there are no namespaces, the test runs without them.
-If $SHOAL_RESULTS is set, that folder receives the test's processor seconds, and the logs of a test that has failed.
+Exits with 77 if this machine lacks something that the test needs. If namespaces are not available, the test runs
+without them. If $SHOAL_RESULTS is set, that folder receives the test's CPU seconds and, if it fails, its logs.
 """
 
 import contextlib
@@ -28,7 +28,7 @@ LARGEST_LOG = 16 << 20
 
 
 def namespaces(row: table.Row) -> list[str]:
-    """The command that makes them, or nothing if this machine refuses."""
+    """Returns the `unshare` command prefix for this test, or [] if the test must run without namespaces."""
     flags = [flag for flag in needs.NAMESPACES if flag != "--net" or "downloads" not in row.traits]
     if os.geteuid() != 0:
         if "users" in row.traits:
@@ -38,11 +38,15 @@ def namespaces(row: table.Row) -> list[str]:
 
 
 def suits_memory(row: table.Row) -> bool:
-    """Before Linux 6.6, tmpfs has neither user attributes nor O_DIRECT."""
+    """Returns whether the test's temporary files can be on a tmpfs.
+
+    That needs enough memory, and Linux 6.6, before which tmpfs has neither user xattrs nor O_DIRECT.
+    """
     kernel = tuple(int(number) for number in os.uname().release.replace("-", ".").split(".")[:2])
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     is_wanted = "disk" not in row.traits and not os.environ.get("SHOAL_KEEP")
-    has_room = memory >= (6 if table.current_tier() == "default" else 20) * GIB  # for the files of several tests
+    # Several tests may keep their files in memory at the same time.
+    has_room = memory >= (6 if table.current_tier() == "default" else 20) * GIB
     return is_wanted and has_room and kernel >= (6, 6)
 
 
@@ -54,26 +58,34 @@ def furnish(row: table.Row, scratch: str) -> None:
     if "downloads" not in row.traits:
         with socket.socket() as any_socket:
             fcntl.ioctl(any_socket, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
-            # While 127.0.0.1 is the only address, getaddrinfo(3) with AI_ADDRCONFIG finds none.
+            # Add a second address. While 127.0.0.1 is the only one, getaddrinfo(3) with AI_ADDRCONFIG finds nothing.
             second = struct.pack("16sH2x4s16x", b"lo:1", socket.AF_INET, socket.inet_aton("127.0.0.2"))
             fcntl.ioctl(any_socket, SIOCSIFADDR, second)
     if suits_memory(row):
-        cover(scratch, "256g")  # a sync waits for no other test
+        cover(scratch, "256g")  # on a tmpfs of its own, the test's syncs wait for no other test's writes
     if not any(path.startswith("/dev/shm/") for path in (scratch, sys.path[0])):
         cover("/dev/shm", "50%")
-    if os.path.exists("/run/systemd/private"):  # a mount would name its process to systemd by a number from here
+    # Hide the machine's systemd. A Shoal mount would give systemd its pid in this pid namespace, which means another
+    # process outside.
+    if os.path.exists("/run/systemd/private"):
         subprocess.run(["mount", "--no-mtab", "--bind", "/dev/null", "/run/systemd/private"], check=True)
         cover("/run/systemd/system", "1m")
 
 
 def without_privileges(row: table.Row) -> list[str]:
-    """An ordinary user has all capabilities in a new user namespace. fusermount3 needs one, as it can't become root."""
+    """Returns a command prefix that drops the capabilities which an ordinary user gains in a new user namespace.
+
+    FUSE tests keep CAP_SYS_ADMIN, since fusermount3 can't become root there.
+    """
     kept = "-all,+sys_admin" if "fuse" in row.traits else "-all"
     return [] if os.geteuid() == 0 else ["setpriv", f"--inh-caps={kept}", f"--ambient-caps={kept}"]
 
 
 def run_as_init(command: list[str]) -> int:
-    """Reaps orphans meanwhile, and in the end kills what is left, so that the times of all processes are counted."""
+    """Runs the test's command as the child of PID 1, which this process must be, and returns its exit code.
+
+    Reaps orphans meanwhile, and finally kills and reaps all other processes, so that their CPU time is counted too.
+    """
     test = subprocess.Popen(command)
     while (ended := os.wait())[0] != test.pid:
         pass
@@ -110,7 +122,11 @@ def run(row: table.Row, command: list[str], scratch: str, is_inside: bool) -> in
 
 
 def in_simulated_time(row: table.Row, tier: str, command: list[str]) -> list[str]:
-    """A build with a sanitizer has no simulator. The full tier runs real threads, which meet races that it does not."""
+    """Wraps `command` to run in the simulator if this is the default tier and the test has the trait "simulated".
+
+    The full tier runs such tests with real threads, which can hit races that the simulator does not. A build with a
+    sanitizer has no simulator.
+    """
     if tier != "default" or "simulated" not in row.traits:
         return command
     has_library = (pathlib.Path(command[0]).parents[2] / "tests/sim/libshoal-sim.so").exists()
@@ -129,8 +145,10 @@ def main(arguments: list[str]) -> int:
         print(lacking[0].reason())
         return SKIPPED
     command = in_simulated_time(row, tier, [*command, *row.arguments(tier)])
-    parent = os.environ.get("SHOAL_TEST_DIR") or ("/var/tmp" if "disk" in row.traits else None)  # /tmp may be in memory
-    scratch = tempfile.mkdtemp(prefix="t", dir=parent)  # short, for sockets
+    # A test that needs a real disk uses /var/tmp, since /tmp may be in memory.
+    parent = os.environ.get("SHOAL_TEST_DIR") or ("/var/tmp" if "disk" in row.traits else None)
+    # A short name, since paths of Unix sockets are limited in length.
+    scratch = tempfile.mkdtemp(prefix="t", dir=parent)
     try:
         os.chmod(scratch, 0o1777)
         os.environ.update(dict.fromkeys(("TMPDIR", "TEST_TMPDIR", "SHOAL_TEST_DIR"), scratch))

@@ -1,4 +1,4 @@
-"""What a test can need of a machine, and whether this one has it."""
+"""Lists what tests can require of a machine, such as root, FUSE or etcd, and checks whether this machine has it."""
 
 import dataclasses
 import functools
@@ -18,7 +18,11 @@ KERNELS = ("6.1", "6.12")  # of Debian 12 and 13
 
 @dataclasses.dataclass(frozen=True)
 class Need:
-    """`section` of tools/packages provides it, if any does, together with the command `download`."""
+    """One requirement of a test.
+
+    If it can be installed, `section` names the section of tools/packages that provides it, and `download` is a command
+    to run afterwards, if one is needed.
+    """
 
     what: str
     remedy: str
@@ -32,7 +36,11 @@ class Need:
 
 @functools.cache
 def can_unshare(*flags: str) -> bool:
-    """Ubuntu lets anybody make a user namespace, but not use it; so this mounts something there."""
+    """Returns whether `unshare` works with these flags.
+
+    Ubuntu lets anybody create a user namespace, but not use it. So pass a flag that mounts something, as --mount-proc
+    does.
+    """
     return _has("unshare") and subprocess.run(["unshare", *flags, "true"], capture_output=True).returncode == 0
 
 
@@ -42,7 +50,7 @@ def _has(*programs: str) -> bool:
 
 def _has_fuse() -> bool:
     try:
-        os.close(os.open("/dev/fuse", os.O_RDWR))  # a container may show the device, and still refuse it
+        os.close(os.open("/dev/fuse", os.O_RDWR))  # really open it: a container may show the device, but deny access
     except OSError:
         return False
     return _has("fusermount3") and (os.geteuid() != 0 or can_unshare("--mount"))
@@ -91,7 +99,7 @@ NEEDS = {
 
 
 def provide(wanted: Iterable[Need]) -> None:
-    """Installs and downloads what it can. The tests can't do that themselves, as most have no network."""
+    """Installs and downloads what it can of `wanted`. Tests can't do that themselves, since most have no network."""
     lacking = [need for need in dict.fromkeys(wanted) if need.section and not need.is_met()]
     if sections := sorted({need.section for need in lacking}):
         subprocess.run([NEED, "--if-possible", *sections], check=True)
@@ -101,6 +109,10 @@ def provide(wanted: Iterable[Need]) -> None:
 
 
 def needs_of(row: Row, tier: str, command: Sequence[str]) -> list[Need]:
-    """The default tier runs only those cases of a test that do without the packages of the full one."""
+    """Returns the requirements of a test in this tier.
+
+    The default tier ignores the requirement "full", since it runs only those cases that do without the full tier's
+    packages.
+    """
     names = [*row.traits, *(["pytest"] if "pytest-3" in command else [])]
     return [NEEDS[name] for name in names if name in NEEDS and (name, tier) != ("full", "default")]

@@ -1,6 +1,8 @@
-"""Installs what the selected tests need, and says which will be skipped: python3 -m runner.prepare BUILD [of ctest]
+"""Installs what the selected tests need, and lists those that will be skipped.
 
-BUILD must be configured. With CI set, it fails if tests/skips does not accept one of these skips.
+Usage: python3 -m runner.prepare BUILD [CTEST_ARGUMENT...]
+
+BUILD must be a configured CMake build directory. With CI set, fails if tests/skips does not accept one of the skips.
 """
 
 import collections
@@ -17,19 +19,20 @@ from runner import needs, skips, table
 
 
 class Command(NamedTuple):
-    """Of a test, as ctest would run it."""
+    """The command line and environment variables with which ctest would run a test."""
 
     words: list[str]
     environment: list[str]  # NAME=VALUE
 
 
 def selected(build: pathlib.Path, arguments: list[str]) -> dict[str, Command]:
-    with tempfile.TemporaryDirectory() as folder:  # in BUILD, it would replace the log of a ctest that is running
+    # Run ctest in a temporary folder. In BUILD, it would overwrite the log of a ctest that is already running.
+    with tempfile.TemporaryDirectory() as folder:
         pathlib.Path(folder, "CTestTestfile.cmake").write_text(f"subdirs([[{build.resolve()}]])\n")
         listed = subprocess.run(["ctest", *arguments, "--show-only=json-v1"], cwd=folder, capture_output=True)
     try:
         tests = json.loads(listed.stdout)["tests"]
-    except ValueError:  # the run will say what is wrong with the arguments
+    except ValueError:  # bad arguments; the real ctest run will report them
         return {}
     found = {}
     for test in tests:

@@ -1,10 +1,17 @@
-"""Looks for faults with new seeds, and stops on time: tools/test search MINUTES [KIND...]
+"""Runs random tests with new seeds for a given time: tools/test search MINUTES [KIND...]
 
-Kinds: seeds and pairs (of faults) in the simulator; storms of real processes; mounts, the checker of four real ones;
-kernels, that checker and some tests of mounts on the kernels of Debian 12 and 13; days of an administrator who
-obeys Shoal's advice after a mishap; models, the other random tests; fuzzers; and guided, the coverage-guided fuzzers.
+Kinds:
+  seeds    random histories in the simulator
+  pairs    pairs of faults in the simulator
+  storms   random faults on a cluster of real processes
+  mounts   the checker of four real mounts
+  kernels  that checker and some tests of mounts, on the kernels of Debian 12 and 13
+  days     a simulated administrator who follows Shoal's advice after a mishap
+  models   the other random tests
+  fuzzers  the fuzzers
+  guided   the fuzzers, guided by coverage
 Without a KIND: all that this machine can run.
-The time begins when the programs are built. The output of each finding stays in build/search.
+The time starts once the programs are built. The output of each failed run stays in build/search.
 Exit status: 0 no finding, 1 a finding, 2 wrong usage, or nothing was tried.
 """
 
@@ -30,7 +37,10 @@ LOGS = trials.SOURCE / "build/search"
 
 
 class Search:
-    """Its workers each run one trial at a time, of the kind that has had least of its share of the time."""
+    """Runs random tests ("trials") until the time is up.
+
+    Each worker thread runs one trial at a time, of the kind that has so far used the least time relative to its share.
+    """
 
     def __init__(self, kinds: dict[str, Kind], seconds: float, chance: random.Random) -> None:
         self.kinds, self.end, self.chance = dict(kinds), time.monotonic() + seconds, chance
@@ -40,7 +50,7 @@ class Search:
         self.unfinished = 0
         self.findings: list[str] = []
         self._processes: set[subprocess.Popen[bytes]] = set()
-        self._lock = threading.RLock()  # a signal handler takes it, too
+        self._lock = threading.RLock()  # reentrant, since the signal handler calls stop(), which takes it too
 
     def left(self) -> float:
         return self.end - time.monotonic()
@@ -116,7 +126,7 @@ class Search:
 
 
 def end(process: subprocess.Popen[bytes]) -> None:
-    """All servers and mounts of a trial end with its namespaces."""
+    """Kills a trial's process group. Its servers and mounts die too, since their namespaces end with it."""
     with contextlib.suppress(ProcessLookupError):
         os.killpg(process.pid, signal.SIGKILL)
 
@@ -131,7 +141,8 @@ def main() -> int:
     parser = argparse.ArgumentParser("tools/test search", None, __doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("minutes", type=minutes, metavar="MINUTES")
     parser.add_argument("kinds", nargs="*", metavar="KIND")
-    parser.add_argument("--check", action="store_true", help=argparse.SUPPRESS)  # the arguments and needs, before the build
+    # --check only validates the arguments and installs what is needed; tools/test runs that before the build.
+    parser.add_argument("--check", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if unknown := [name for name in options.kinds if name not in KINDS]:
         parser.error(f"there is no kind '{unknown[0]}', only: {', '.join(KINDS)}")

@@ -1,4 +1,4 @@
-"""Which skips CI accepts: those that tests/skips lists."""
+"""Decides which skipped tests are acceptable in CI: those that match a pattern in tests/skips."""
 
 import fnmatch
 import os
@@ -8,7 +8,7 @@ PATH = pathlib.Path(__file__).resolve().parents[1] / "skips"
 
 
 def fails(skip: str) -> bool:
-    """Whether "TEST/SUITE.CASE: why" fails this run."""
+    """Returns whether a skip, given as "TEST/SUITE.CASE: reason", fails the run: in CI, unless tests/skips lists it."""
     patterns = [line.partition(" # ")[0].strip() for line in PATH.read_text().splitlines() if not line.startswith("#")]
     who = "root" if os.geteuid() == 0 else "user"
     return bool(os.environ.get("CI")) and not any(fnmatch.fnmatchcase(f"{who} {skip}", one) for one in patterns)

@@ -1,4 +1,7 @@
-"""Reads and updates tests/tiers, and checks its budgets. tests/support/schedule.cmake reads it too."""
+"""Reads and updates tests/tiers, the table of each test's tiers and duration, and checks the tiers' time budgets.
+
+tests/support/schedule.cmake parses the same file.
+"""
 
 import dataclasses
 import os
@@ -8,21 +11,21 @@ from collections.abc import Iterable, Mapping
 
 PATH = pathlib.Path(__file__).resolve().parents[1] / "tiers"
 BUDGETS = {"default": 10 * 60, "full": 45 * 60}  # seconds on two cores
-SLOTS = 10  # that tools/test gives ctest on two cores
+SLOTS = 10  # the parallelism (ctest -j) that tools/test uses on two cores
 
 
 @dataclasses.dataclass(frozen=True)
 class Row:
-    """The head of the table explains the fields."""
+    """One test's row in tests/tiers. The comment at the top of that file explains the fields."""
 
     name: str
-    seconds: Mapping[str, int] = dataclasses.field(default_factory=dict)  # for each tier that runs it
+    seconds: Mapping[str, int] = dataclasses.field(default_factory=dict)  # its duration in each tier that runs it
     load: int = 50
     traits: tuple[str, ...] = ()
     default_arguments: str = ""
 
     def share(self) -> float:
-        """Of a machine with two cores, while it runs. One that only waits still takes a slot."""
+        """Returns the fraction of a two-core machine that the test occupies. Even an idle test takes one ctest slot."""
         return 1 if "alone" in self.traits else max(self.load / 200, 1 / SLOTS)
 
     def arguments(self, tier: str) -> list[str]:
@@ -35,7 +38,7 @@ class Row:
 
 
 def current_tier() -> str:
-    """tools/test says so; a ctest that is started by hand runs each test in full."""
+    """Returns the tier that tools/test has set in SHOAL_TIER, or "full" if ctest was started by hand."""
     return os.environ.get("SHOAL_TIER", "full")
 
 
@@ -57,7 +60,10 @@ def read(path: pathlib.Path = PATH) -> dict[str, Row]:
 
 
 def record(tier: str, costs: Mapping[str, tuple[float, float]], path: pathlib.Path = PATH) -> None:
-    """Notes the elapsed and the processor seconds of these tests, where they belong to the tier."""
+    """Writes measured costs into the table. `costs` maps test names to their elapsed seconds and CPU seconds.
+
+    Tests that are not in `tier` are left unchanged. Only the full tier updates the LOAD column.
+    """
     lines = path.read_text().splitlines()
     for number, line in enumerate(lines):
         if _is_row(line) and (row := _parse(line)).name in costs and tier in row.seconds:

@@ -1,4 +1,4 @@
-"""The kinds of trial of `tools/test search`. Each trial is a command, which fails if it has found something."""
+"""Defines the kinds of trial that `tools/test search` runs. A trial is a command that fails if it finds a bug."""
 
 import contextlib
 import functools
@@ -15,15 +15,16 @@ from runner import needs, prepare, table
 
 SOURCE = table.PATH.parents[1]
 ISOLATE = "tests/runner/isolate.py"
-GUIDED_SECONDS = MOUNTS_SECONDS = 120  # of one trial
-# Tests of ctest that draw their input from SHOAL_SEED, which is the same in all tiers, or that race several mounts.
+GUIDED_SECONDS = MOUNTS_SECONDS = 120  # the longest time given to one trial of these kinds
+# The ctest tests that the search repeats: those that draw their input from SHOAL_SEED, which is fixed in ordinary test
+# runs, and those in which several mounts race.
 MODELS = """
     alike_test back_attributes_test back_model_test cache_coherence_test chunkserver_index chunkserver_parts
     client_area_model_test client_mirror_test client_succession_test client_xattrs_test commands_alike_test
     contracts_c fuse_file_steps_test metaserver_power_cut_test metaserver_standby_log_test metaserver_standby_test
     shared_sizes_test turns_test two_at_once_test
 """.split()
-STORMS = (  # the row of tests/tiers, and the command
+STORMS = (  # fault tests on real processes, as (name of the row in tests/tiers, command)
     ("storm_test", "storm --seconds 30"),
     ("standby_storm_test", "storm --seconds 30 --metaservers 3"),
     ("storm_test", "storm --seconds 30 --snapshots"),
@@ -37,30 +38,33 @@ STORMS = (  # the row of tests/tiers, and the command
 
 
 class Draw(NamedTuple):
-    """What a trial is made from."""
+    """The inputs from which a trial is generated."""
 
     chance: random.Random
-    core: int  # that no other worker has
-    seconds: float  # that are left
+    core: int  # the CPU of this worker thread; no other worker has the same
+    seconds: float  # the time that is left for the search
 
     def seed(self) -> int:
         return self.chance.randrange(1000, 1 << 31)
 
 
 class Trial(NamedTuple):
-    """Its command runs at the top of the checkout. It may print "tried: WHAT" and "repeat: COMMAND" itself."""
+    """One run of a random test. `command` runs in the checkout's top directory.
+
+    It may print lines "tried: WHAT" and "repeat: COMMAND", which then replace `what` and `repeat` in the summary.
+    """
 
     what: str
     seed: object
     command: list[str]
-    repeat: str = ""  # if not the command
+    repeat: str = ""  # the command that reproduces a failure, if it differs from `command`
 
 
 class Kind(NamedTuple):
-    """A trial takes about `seconds`, and begins only if so many are left."""
+    """A kind of trial. One takes about `seconds`, so it starts only if that much of the search's time is left."""
 
     draw: Callable[[Draw], Trial]
-    share: int  # of the time
+    share: int  # its weight when the search's time is divided among the kinds
     seconds: int
     needs: tuple[str, ...] = ()
     one_at_a_time: bool = False
@@ -71,8 +75,9 @@ class Kind(NamedTuple):
 
 @contextlib.contextmanager
 def scratch() -> Iterator[None]:
-    """For the temporary files of trials, as one that is cut off leaves its own."""
-    folder = tempfile.mkdtemp(prefix="s", dir=os.environ.get("SHOAL_TEST_DIR") or "/var/tmp")  # some need a disk
+    """Points TMPDIR at a new folder, and removes that afterwards, since a killed trial leaves its files behind."""
+    # Not /tmp, since some trials need a real disk.
+    folder = tempfile.mkdtemp(prefix="s", dir=os.environ.get("SHOAL_TEST_DIR") or "/var/tmp")
     os.chmod(folder, 0o1777)
     os.environ.update(TMPDIR=folder, SHOAL_TEST_DIR=folder, SHOAL_TIER="search")
     try:
@@ -110,7 +115,8 @@ def _storm(draw: Draw) -> Trial:
 
 
 def _mounts(draw: Draw) -> Trial:
-    seed, seconds = draw.seed(), int(min(MOUNTS_SECONDS, draw.seconds - 30))  # its last round may take long
+    # Leave 30 s, since the last round may run long.
+    seed, seconds = draw.seed(), int(min(MOUNTS_SECONDS, draw.seconds - 30))
     command = ["tests/fault/mounts/check_mounts.py", "--seed", str(seed), "--seconds", str(seconds), "--rounds", "1"]
     command += [] if needs.NEEDS["etcd"].is_met() else ["--no-standbys"]
     return Trial("mounts", seed, ["python3", ISOLATE, "mounts_test", *command])

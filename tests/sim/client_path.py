@@ -1,4 +1,4 @@
-"""Stands in for a mount, which the simulator lacks: a pathlib.Path whose calls go to a client of the Python binding."""
+"""A pathlib.Path whose methods call a Shoal client of the Python binding. It replaces a mount in the simulator."""
 
 import os
 import pathlib
@@ -11,7 +11,10 @@ _clients: dict[str, shoal.FileSystem] = {}
 
 
 class ClientPath(pathlib.PosixPath):
-    """/client-N/PATH. Only these methods and those built on them work; the functions of `os` find no such file."""
+    """A path /client-N/PATH, which means PATH in the file system of registered client N.
+
+    Only the methods below, and those built on them, work. Functions of `os` do not find such a path.
+    """
 
     @classmethod
     def root_of(cls, client: shoal.FileSystem) -> "ClientPath":

@@ -1,8 +1,8 @@
-"""A stand-in for shoal-etcd and its etcd, which is written in Go and so can't be simulated.
+"""A replacement for shoal-etcd and etcd in the simulator, which can't run etcd, a Go program.
 
-Each member is a thread of the scenario. It follows the orders in its directory (metaserver/standby/etcd_directory.h) and
-answers the six calls of EtcdClient. The members of a cluster share one register in memory, which a member can use only
-while it reaches a majority.
+Each etcd member is a thread of the test's script. It obeys the configuration files that a metaserver puts into its
+directory (metaserver/standby/etcd_directory.h), and answers the six calls of EtcdClient. The members of a cluster share
+one key-value store in memory, which a member can use only while it can reach a majority.
 """
 
 import contextlib
@@ -20,13 +20,13 @@ from typing import Any
 import world
 
 Json = dict[str, Any]
-LOOK_EVERY = 0.5  # seconds between two looks at the directory
-UNANSWERED_KEPT = 32  # connections; their callers have given up by the time that so many more have come
+LOOK_EVERY = 0.5  # seconds between two checks of the directory for a new configuration
+UNANSWERED_KEPT = 32  # unanswered connections that stay open; the callers of older ones have given up by then
 
 
 @dataclasses.dataclass
 class Register:
-    """What the members of one etcd cluster agree on."""
+    """The state that the members of one etcd cluster share: the list of members, and the keys with their values."""
 
     members: dict[str, Json] = dataclasses.field(default_factory=dict)  # by ID
     entries: dict[str, Json] = dataclasses.field(default_factory=dict)  # by key
@@ -48,7 +48,7 @@ class Register:
         return {"succeeded": True}
 
     def execute(self, method: str, request: Json) -> Json:
-        """Raises KeyError for an unknown member."""
+        """Executes one call of etcd's API, and returns the response. Raises KeyError for an unknown member."""
         if method == "range":
             return self.read(request["key"])
         if method == "txn":
@@ -65,9 +65,10 @@ class Register:
 
 @dataclasses.dataclass
 class Etcd:
-    """The members beside the metaservers of one Shoal cluster."""
+    """All simulated etcd members of one Shoal cluster, one for each metaserver."""
 
-    connected: Callable[[str, str], bool]  # whether the metaservers can relay between the members with these names
+    # Returns whether the two named members can talk to each other. Their traffic passes through their metaservers.
+    connected: Callable[[str, str], bool]
     members: dict[str, "Member"] = dataclasses.field(default_factory=dict)
     registers: dict[str, Register] = dataclasses.field(default_factory=dict)  # by cluster token
 
@@ -76,7 +77,7 @@ class Member:
     def __init__(self, etcd: Etcd, name: str, directory: pathlib.Path) -> None:
         self.etcd, self.name, self.directory = etcd, name, directory
         self.running = False
-        self.loses_answers = False  # it executes calls, but does not answer
+        self.loses_answers = False  # if set, the member executes calls, but does not answer them
         self.register, self.id = Register(), ""
         self._listener: socket.socket | None = None
         self._unanswered: list[socket.socket] = []
@@ -92,7 +93,7 @@ class Member:
             self._thread.start()
 
     def stop(self) -> None:
-        """It answers nothing from now on, and releases its directory a moment later."""
+        """Stops the member. It answers nothing from now on, and unlocks its pid file within LOOK_EVERY seconds."""
         self.running = False
 
     def _run(self) -> None:
@@ -138,12 +139,12 @@ class Member:
         self._listener = None
 
     def _reached(self) -> set[str]:
-        """The IDs of the running members that it can talk to, with its own."""
+        """Returns the IDs of the running members that this member can talk to, including its own."""
         peers = (one for one in self.etcd.members.values() if one.running and one.register is self.register)
         return {one.id for one in peers if one is self or self.etcd.connected(self.name, one.name)}
 
     def _answer(self, method: str, request: Json) -> tuple[int, Json] | None:
-        """The HTTP status and body, or None if etcd would keep the caller waiting."""
+        """Executes a call. Returns the HTTP status and body, or None if etcd would hang for lack of a majority."""
         if method != "list":
             voters = {key for key, one in self.register.members.items() if not one["isLearner"]}
             reached = self._reached()
@@ -176,7 +177,7 @@ class Member:
 
 
 def _receive(connection: socket.socket) -> tuple[str, Json]:
-    """The last word of a request's path, and its body."""
+    """Reads one HTTP request. Returns the last component of its path, such as "range", and its JSON body."""
     received = b""
     while part := connection.recv(65536):
         received += part

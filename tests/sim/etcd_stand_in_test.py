@@ -1,4 +1,4 @@
-"""The stand-in's register answers as a real etcd does, in the fields that EtcdClient reads."""
+"""Checks that the simulator's fake etcd answers as a real etcd does, in the fields that EtcdClient reads."""
 
 import base64
 import contextlib
@@ -13,7 +13,7 @@ from typing import Any
 from etcd_stand_in import Json, Register
 from support.wait import await_that
 
-CLIENT, PEER, LEARNER = "unix://client:0", "unix://peer:0", "unix://learner:0"  # files in etcd's directory
+CLIENT, PEER, LEARNER = "unix://client:0", "unix://peer:0", "unix://learner:0"  # Unix sockets in etcd's directory
 FIELDS = {
     "succeeded",
     "responses",

@@ -31,8 +31,7 @@ def lose(site: Site, *paths: str, blocks: range = range(3, 4)) -> None:
 
 class Damage(unittest.TestCase):
     def expect_lost(self, site: Site, *paths: str) -> None:
-        """Waits until `fsck` and `status` report exactly `paths` as lost. Meanwhile neither may say that all is well.
-        """
+        """Waits until `fsck` and `status` report exactly `paths` as lost. Neither may ever say that all is well."""
 
         def is_reported() -> bool:
             self.assertNotIn("All files are safe", site.shoal("fsck").stdout)

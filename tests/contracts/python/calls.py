@@ -89,8 +89,7 @@ def pickled(fs: shoal.FileSystem) -> None:
 
 
 def threads(fs: shoal.FileSystem) -> None:
-    """A call that waits for the cluster must release the GIL, and closing a file while a thread reads it must be safe.
-    """
+    """A call that waits for the cluster must release the GIL. Closing a file while a thread reads it must be safe."""
     stop, lines = threading.Event(), 0
 
     def use() -> None:

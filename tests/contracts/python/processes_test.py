@@ -1,6 +1,4 @@
-"""Checks that written data survives the various ways in which a Python process exits, and that the binding is safe with
-forks and threads.
-"""
+"""Checks that written data survives however Python exits, and that the binding is safe with forks and threads."""
 from __future__ import annotations
 
 import fcntl

@@ -1,5 +1,6 @@
-"""Lists the cases ("cells") of the fault matrix. Each names a server's role, a file in its data directory, a fault, and
-whether the server runs when the fault strikes.
+"""Lists the cases ("cells") of the fault matrix.
+
+Each names a server's role, a file in its data directory, a fault, and whether the server runs when the fault strikes.
 """
 
 import itertools

@@ -250,8 +250,7 @@ class Trial:
         return outcome
 
     def prove(self, model: Model) -> None:
-        """Verifies a report that all is well: the files must be readable when the cluster depends on the harmed server.
-        """
+        """Verifies a report that all is well, by reading the files while the cluster depends on the harmed server."""
         cluster = self.cluster
         if self.historian:
             self.historian.shoal("meta", "check")

@@ -1,4 +1,4 @@
-"""A process that works on one mount during a round, and what it shares with the others."""
+"""Basics of the checker of mounts: an Actor is a process that works on one mount, and a Round is what actors share."""
 
 import enum
 import errno
@@ -17,16 +17,17 @@ from support.environment import SLOWNESS
 
 
 class Harm(enum.IntEnum):
-    """What a fault may do to the programs on its victim. Each includes those before it."""
+    """The worst effect that a fault may have on programs on the mount that it hits. Each level includes lower ones."""
 
     NONE = 0
-    CRASH = 1  # a call that can't be repeated fails, and so does an msync that was merging pages
-    LEASES = 2  # what is not synced may be lost, with an error, and reads without a lock may be old
-    SESSION = 3  # locks are lost, too
+    CRASH = 1  # the mount's process crashes: calls that can't be repeated may fail, and so may an msync in progress
+    # The mount loses its leases: unsynced writes may be lost, with an error, and reads without a lock may be stale.
+    LEASES = 2
+    SESSION = 3  # the mount loses its session, and with it its file locks
     MOUNT = 4  # the mount is dead, and all calls fail
 
 
-ALLOWED = {  # the least harm that explains each error
+ALLOWED = {  # for each errno, the lowest level of harm at which a call may fail with it
     errno.EIO: Harm.CRASH,
     errno.ESTALE: Harm.CRASH,
     errno.ENOENT: Harm.LEASES,
@@ -37,23 +38,25 @@ ALLOWED = {  # the least harm that explains each error
 
 class Flag(enum.IntEnum):
     OVER = 0
-    FAILED = 1  # a call has failed
-    REST = 2  # the victim's actors shall begin no step
-    RESTING = 3  # one of them has obeyed
-    AIM = 4  # the fault waits for one of the victim's actors to expose itself
+    FAILED = 1  # a call has failed, in a way that the fault allows
+    REST = 2  # the actors on the faulty mount must pause before their next step
+    RESTING = 3  # one of those actors has paused
+    AIM = 4  # the fault is delayed until an actor on the faulty mount calls Actor.expose
 
 
 class Round:
-    """Its numbers are in memory that all its processes share, and stay when one is killed.
+    """One run of a workload under one fault, which hits the mount number `victim`.
 
-    `folders` are one directory on each mount. It belongs to `user`, as whom the workload runs.
+    `numbers` and `flags` are in memory that all the round's processes share, so they survive if one is killed.
+    `folders` has the path of the same directory on each mount. It belongs to `user`, who runs the workload.
     """
 
     def __init__(self, folders: list[pathlib.Path], user: int, victim: int, harm: Harm, seed: str) -> None:
         self.folders, self.user, self.victim, self.harm, self.seed = folders, user, victim, harm, seed
         self.numbers = memoryview(mmap.mmap(-1, 1 << 20)).cast("q")
         self.flags = mmap.mmap(-1, len(Flag))
-        self.syncs = harm >= Harm.LEASES  # a change counts only when it is synced
+        # Whether actors must fsync a change before they record it as confirmed, since the fault may lose unsynced data.
+        self.syncs = harm >= Harm.LEASES
 
     def harm_to(self, mount: int) -> Harm:
         return self.harm if mount == self.victim else Harm.NONE
@@ -68,18 +71,18 @@ class Round:
         return bool(self.flags[Flag.FAILED])
 
     def chance(self, about: object) -> random.Random:
-        """It draws the same in all processes."""
+        """Returns a random generator that gives the same sequence in all of the round's processes, for each `about`."""
         return random.Random(f"{self.seed} {about}")
 
     def holds_soon(self, condition: Callable[[], object], seconds: float = math.inf) -> bool:
-        """Waits for another process, and gives up when the round ends."""
+        """Waits until `condition` holds, the round ends, or `seconds` have passed. Returns whether it holds."""
         end = time.monotonic() + seconds
         while not (holds := bool(condition())) and self.is_running() and time.monotonic() < end:
             time.sleep(0.002)
         return holds
 
     def read(self, name: object) -> bytes:
-        """The same on all mounts."""
+        """Returns the content of the file `name`, after asserting that it is the same on all mounts."""
         first, *others = [(folder / str(name)).read_bytes() for folder in self.folders]
         assert all(other == first for other in others), f"the mounts disagree about {name}"
         return first
@@ -94,7 +97,11 @@ class Actor:
         self.has_rested = self.has_lost_mount = False
 
     def attempt(self, work: Callable[[], object]) -> bool:
-        """False: it has failed in a way that the fault allows, and may have been done in part."""
+        """Runs `work`, and returns whether it has succeeded.
+
+        Returns False after an OSError that the round's fault allows; the work may then be partly done. Raises other
+        errors.
+        """
         try:
             work()
         except OSError as error:
@@ -115,7 +122,11 @@ class Actor:
                 self.round.holds_soon(lambda: not self.round.flags[Flag.REST])
 
     def expose(self) -> None:
-        """Called where a fault would do most harm. If one is due, the actor stays here until it has most likely struck."""
+        """Marks a point where a fault would do most harm.
+
+        If the round's fault is waiting for such a point on this mount, triggers it, and sleeps to give it time to
+        strike.
+        """
         if self.mount == self.round.victim and self.round.flags[Flag.AIM]:
             self.round.flags[Flag.AIM] = 0
             time.sleep(0.2 * SLOWNESS)
@@ -124,13 +135,13 @@ class Actor:
         return File(os.open(self.folder / str(name), flags, 0o644))
 
     def settle(self, fd: int) -> None:
-        """After this, the changes count."""
+        """Syncs `fd` if the round's fault may lose unsynced data. Afterwards, earlier writes to it must survive."""
         if self.round.syncs:
             os.fsync(fd)
 
 
 class File(int):
-    """A descriptor that `with` closes."""
+    """A file descriptor that is closed at the end of a `with` block."""
 
     def __enter__(self) -> "File":
         return self
@@ -140,7 +151,10 @@ class File(int):
 
 
 def put(fd: int, data: bytes | bytearray, offset: int) -> None:
-    """The kernel sends a write in parts, and tells of an error in a later one by a short count."""
+    """Writes `data` at `offset`, and raises EIO for a short write.
+
+    The kernel splits a large write into requests, and reports an error in a later request only as a short count.
+    """
     if os.pwrite(fd, data, offset) < len(data):
         raise OSError(errno.EIO, "a write has ended early")
 
@@ -148,13 +162,15 @@ def put(fd: int, data: bytes | bytearray, offset: int) -> None:
 class Workload(NamedTuple):
     prepare: Callable[[Round], object]
     act: Callable[[Actor], object]
-    verify: Callable[[Round], object] = lambda _: None  # when all actors have ended, and the fault is healed
-    per_mount: int = 1  # actors; number N is on mount N % 4
-    fears: tuple[str, ...] = ()  # the faults that it meets most often
-    frees_space: bool = True  # freed chunks stay unsynced until they are deleted, which hides whether a sync is whole
-    is_public: bool = False  # its folder is in no home
-    begins_as_root: bool = False  # its actors do, to mount or to act as either user
-    aims: bool = False  # its actors call Actor.expose, and half of the faults strike there
+    verify: Callable[[Round], object] = lambda _: None  # runs when all actors have ended, and the fault is healed
+    per_mount: int = 1  # actors on each mount; actor N runs on mount N % 4
+    fears: tuple[str, ...] = ()  # the names of faults that are chosen more often for this workload
+    # Whether the workload frees chunks. Chunkservers report those as unsynced until they are deleted, so the check that
+    # a sync leaves nothing unsynced is skipped.
+    frees_space: bool = True
+    is_public: bool = False  # its folder is in the world-writable directory, not in a user's private home
+    begins_as_root: bool = False  # its actors start as root, so that they can mount, or act as either user
+    aims: bool = False  # its actors call Actor.expose, and half of the faults wait for that call
 
 
 MOUNTS = 4
@@ -162,7 +178,10 @@ WORD = struct.Struct("q")
 
 
 def make(name: str, data: bytes = b"", count: int = 0) -> Callable[[Round], None]:
-    """A `prepare` that makes this file, or so many of NAME0, NAME1 and so on."""
+    """Returns a Workload.prepare function that writes `data` to the file `name`, and syncs it.
+
+    With a `count`, it makes that many files instead: NAME0, NAME1 and so on.
+    """
 
     def prepare(round: Round) -> None:
         for one in [f"{name}{i}" for i in range(count)] or [name]:

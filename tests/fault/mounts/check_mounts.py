@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Checks four real mounts: a call that begins after another has returned sees its effect, on any mount.
+"""Checks four real mounts: a call that begins after another has returned must see its effect, on any mount.
 
-In each round, one of two ordinary users runs a workload in a private home, under one fault, while the other stands by.
-Every call must end, with an errno that the fault allows. Whatever was synced must stay, a sync must leave nothing
-unsynced, and no lock may outlive its holder. The seed chooses the rounds, the shape of the cluster and the mounts' keys,
-but not how the calls interleave. Without root, the one who runs this stands in for both users.
-Exit status: 0 no finding, 1 a finding.
+In each round, one of two ordinary users runs a workload, mostly in a private home directory, while one fault strikes.
+Meanwhile the other user checks that untouched files keep their paths. Every call must return, and may fail only with an
+errno that the fault allows. Synced data must survive, a sync must leave nothing unsynced, and no lock may outlive its
+holder. The seed chooses the rounds, the cluster's configuration and the mounts' keys, but not how the calls interleave.
+Without root, the current user plays both users.
+Exit status: 0 no finding, 1 a finding. --without-drops reverses the two.
 """
 
 import argparse
@@ -46,7 +47,7 @@ def shuffled(chance: random.Random, names: list[str]) -> Iterator[str]:
 
 
 def check(options: argparse.Namespace) -> collections.Counter[str]:
-    """The findings of each workload."""
+    """Runs rounds of workloads under faults. Returns, for each workload, how many rounds have found a violation."""
     chance, rounds = random.Random(options.seed), 0
     found: collections.Counter[str] = collections.Counter()
     workloads = shuffled(chance, options.workloads + ["meetings"] * 2 * ("meetings" in options.workloads))
@@ -59,7 +60,7 @@ def check(options: argparse.Namespace) -> collections.Counter[str]:
         is_done = rounds >= options.rounds and time.monotonic() > start + options.seconds
         return is_done or (bool(found) and not options.go_on)
 
-    while not is_over():  # a finding may have left a mount hanging
+    while not is_over():  # start a new cluster after each finding, since that may have left a mount hanging
         with Scene(chance, options.programs, standbys, options.key, environment) as scene:
             print(f"== {'three metaservers' if standbys else 'one metaserver'}; mounts: {'; '.join(scene.told)}")
             while not is_over():
@@ -98,7 +99,8 @@ def main() -> int:
     parser.add_argument("--go-on", action="store_true", help="after a finding, with a new cluster")
     parser.add_argument("--without-drops", action="store_true", help="break the mounts: then it must find something")
     options = parser.parse_args()
-    sys.stdout = open(sys.stdout.fileno(), "w", buffering=1, closefd=False)  # a fork must inherit no half line
+    # line-buffered, so that a forked child inherits no unwritten output.
+    sys.stdout = open(sys.stdout.fileno(), "w", buffering=1, closefd=False)
     os.umask(0o022)
     print(f"== seed {options.seed}")
     return int(bool(check(options)) != options.without_drops)

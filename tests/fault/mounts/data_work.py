@@ -1,4 +1,4 @@
-"""What programs on several machines do to the bytes of one file."""
+"""Workloads in which programs on several mounts read and write the same file's data."""
 
 import contextlib
 import fcntl
@@ -8,14 +8,15 @@ import time
 
 from actor import MOUNTS, WORD, Actor, Harm, Round, Workload, difference, make, put, record
 
-# ---- counters under locks. numbers[N]: the last value of counter N that counts ----
+# ---- counters that are incremented under locks. Shared numbers[N]: the last confirmed value of counter N ----
 
 COUNTERS = 100
 
 
 def count(actor: Actor) -> None:
     def step(steps: int) -> None:
-        if steps % 20 == 0 and actor.number == actor.round.victim:  # it has many of them cached
+        # Now and then read all counters on the mount that the fault will hit, so that it has many of them cached.
+        if steps % 20 == 0 and actor.number == actor.round.victim:
             for which in range(COUNTERS):
                 (actor.folder / f"counter{which}").read_bytes()
         which = actor.random.randrange(COUNTERS)
@@ -27,7 +28,7 @@ def count(actor: Actor) -> None:
             actor.settle(fd)
             assert value >= least, f"under its lock, counter {which} went from {value}, although it was {least}"
             actor.numbers[which] = max(value + 1, actor.numbers[which])
-        time.sleep(actor.random.random() / 200)  # so that a fault often finds the counter unlocked
+        time.sleep(actor.random.random() / 200)  # pause, so that a fault often strikes while this actor holds no lock
 
     actor.repeat(step)
 
@@ -38,9 +39,10 @@ def verify_counters(round: Round) -> None:
         assert value == least or (value > least and round.had_errors()), f"counter {which} is {value}, not {least}"
 
 
-# ---- rows of a growing file under range locks, as MPI-IO writes. numbers[4 * ROW + N]: that quarter counts ----
+# ---- a growing file of rows, of which each actor writes a quarter under a range lock, as MPI-IO does ----
+# Shared numbers[4 * ROW + N] is 1 once actor N's write to that row is confirmed. ROW counts across all files.
 
-QUARTER, ROWS = 1001, 10  # of a file
+QUARTER, ROWS = 1001, 10  # bytes in a quarter of a row, and rows in a file
 
 
 def fill_rows(actor: Actor) -> None:
@@ -68,7 +70,7 @@ def verify_rows(round: Round) -> None:
                 assert got == wanted, f"record {place} of file {name}: {difference(got, wanted)}"
 
 
-# ---- a shared log with followers. numbers[N]: the lines of writer N that count ----
+# ---- a log that some actors append to, and others read. Shared numbers[N]: writer N's confirmed lines ----
 
 LINE = 100
 OLD_LINES = (b"-" * (LINE - 1) + b"\n") * 1000
@@ -90,7 +92,7 @@ def log(actor: Actor) -> None:
                 assert os.write(fd, line_of(actor.number, actor.numbers[actor.number])) == LINE
                 actor.settle(fd)
                 actor.numbers[actor.number] += 1
-                time.sleep(0.002)  # the pace at which each append is a hand-over
+                time.sleep(0.002)  # at this pace, the mounts take turns, so the file's lease moves with each append
 
     def follow(_: int) -> None:
         with actor.open("log", os.O_RDONLY) as fd:
@@ -102,7 +104,7 @@ def log(actor: Actor) -> None:
                     assert size >= least, f"the log has {size} bytes, although it had {least}"
                     assert len(got) == min(size, 300), f"the log has {size} bytes, but a read ends early"
                     assert 0 not in got, describe_zeros(fd, max(size - 300, 0) + got.index(0), size)
-            old = os.pread(fd, 1 << 24, 0)  # the mount keeps these pages while others append
+            old = os.pread(fd, 1 << 24, 0)  # fill the page cache; the mount keeps these pages while others append
             assert not actor.sees_all or 0 not in old, describe_zeros(fd, old.index(0), len(old))
 
     is_writer = actor.number < MOUNTS and (actor.number == 0 or actor.random.random() < 0.5)
@@ -116,13 +118,14 @@ def verify_log(round: Round) -> None:
         line = data[at : at + LINE]
         assert line[:1].isdigit(), f"the log has {line!r} at {at}"
         writer = int(line[:1])
-        is_repeated = round.harm_to(writer) and line == line_of(writer, seen[writer] - 1)  # after an error
+        # A writer whose append has failed writes that line again, so it may be there twice.
+        is_repeated = round.harm_to(writer) and line == line_of(writer, seen[writer] - 1)
         assert is_repeated or line == line_of(writer, seen[writer]), f"{line!r} at {at}, for line {seen[writer]}"
         seen[writer] += not is_repeated
     assert all(lines >= round.numbers[writer] for writer, lines in enumerate(seen)), f"the log has only {seen} lines"
 
 
-# ---- strided writes without locks. numbers[N]: the records of writer N that count ----
+# ---- interleaved writes without locks. Shared numbers[N]: writer N's confirmed records ----
 
 STRIDE = 600
 
@@ -147,7 +150,7 @@ def verify_strides(round: Round) -> None:
             assert got == wanted, f"at {at}: {difference(got, wanted)}"
 
 
-# ---- SQLite. numbers[N]: the commits of writer N ----
+# ---- SQLite with a rollback journal. Shared numbers[N]: writer N's successful commits ----
 
 
 def connect(folder: os.PathLike[str]) -> contextlib.closing[sqlite3.Connection]:
@@ -171,7 +174,8 @@ def insert(actor: Actor) -> None:
                 actor.numbers[actor.number] += 1
         except sqlite3.OperationalError as error:
             assert actor.harm or error.sqlite_errorname == "SQLITE_BUSY", f"{error.sqlite_errorname}: {error}"
-        time.sleep(actor.random.random() / 20)  # SQLite has no queue for its lock
+        # SQLite does not queue waiters for its lock, so pause to let others get it.
+        time.sleep(actor.random.random() / 20)
 
     actor.repeat(step)
 

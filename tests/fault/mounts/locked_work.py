@@ -1,4 +1,4 @@
-"""Programs that keep what they share in a mapping, under locks: counters, and SQLite with a write-ahead log."""
+"""Workloads that share data through memory-mapped files, under locks: counters, and SQLite in WAL mode."""
 
 import contextlib
 import fcntl
@@ -19,7 +19,10 @@ AT_AN_UNLOCK = ("kill", "evict", "stall-session", "crash")
 
 
 def in_child(actor: Actor, work: Callable[[], object]) -> None:
-    """A program gets SIGBUS if its stores are lost, and may kill itself. The actor then starts it again."""
+    """Runs `work` in a child process, and asserts that it has ended in an allowed way.
+
+    A child is needed since `work` may kill itself, or get SIGBUS if a fault loses its writes to a mapping.
+    """
     reading, writing = os.pipe()
     if not (child := os.fork()):
         try:
@@ -38,7 +41,9 @@ def in_child(actor: Actor, work: Callable[[], object]) -> None:
     os.statvfs(actor.folder)  # fails once the mount is dead
 
 
-# ---- a counter for each kind of lock. numbers[N]: actor N is ready; numbers[8 + 8 * C + N]: its last count of C ----
+# ---- a memory-mapped counter for each kind of lock ----
+# Shared numbers[N] is 1 once actor N is ready. numbers[8 + 8 * C + N] is the last confirmed value that actor N has
+# given counter C.
 
 
 def ofd_lock(fd: int, operation: int) -> None:
@@ -59,13 +64,16 @@ def count(actor: Actor) -> None:
             for turn in range(turns):
                 LOCKS[which](fd, fcntl.LOCK_EX)
                 least, (value,) = counted(actor.round, which), WORD.unpack_from(mapping)
-                is_right = value >= least or actor.harm >= Harm.SESSION  # it may have lost the lock by now
+                # A mount that loses its session may have lost the lock by now.
+                is_right = value >= least or actor.harm >= Harm.SESSION
                 assert is_right, f"under its lock, counter {which} is {value}, although it was {least}"
                 mapping[: WORD.size] = WORD.pack(value + 1)
                 actor.expose()
                 if not actor.harm:
                     actor.numbers[ACTORS * (1 + which) + actor.number] = value + 1
-                if turn == turns - 1 and not actor.harm:  # its death or its close releases the lock, and tells no error
+                # In the last turn, release the lock by dying or by closing the file. Neither would report lost data, so
+                # do this only on mounts that the fault does not harm.
+                if turn == turns - 1 and not actor.harm:
                     if dies:
                         os.kill(os.getpid(), signal.SIGKILL)
                     return
@@ -81,7 +89,9 @@ def count(actor: Actor) -> None:
         stack.enter_context(actor.open(f"counter{which}", os.O_RDONLY))
 
     with contextlib.ExitStack() as stack:
-        for which in range(len(LOCKS)):  # so that every counter has other users, whose stores outlast their mount
+        # Keep every counter open on every mount. An unlock then has to write the mapped data to the chunkservers at
+        # once, so that the data survives the death of its mount.
+        for which in range(len(LOCKS)):
             actor.attempt(functools.partial(keep_open, which))
         actor.numbers[actor.number] = 1
         actor.round.holds_soon(lambda: all(actor.numbers[:ACTORS]))
@@ -95,7 +105,7 @@ def verify_counters(round: Round) -> None:
         assert value == least or (value > least and round.harm), f"counter {which} is {value}, not {least}"
 
 
-# ---- a database. numbers[N]: the commits of writer N that count ----
+# ---- SQLite in WAL mode. Shared numbers[N]: writer N's confirmed commits ----
 
 TABLES = ("rows (writer, number, filler, primary key (writer, number))", "total as select 0 as rows")
 CHECKPOINTS = ("passive", "full", "restart", "truncate")
@@ -116,7 +126,9 @@ def commit(actor: Actor, db: sqlite3.Connection, counts: bool) -> None:
     db.execute("insert into rows values (?, ?, ?)", [actor.number, number, record(number, number * 997 % 9000)])
     db.execute("update total set rows = rows + 1")
     db.execute("commit")
-    if actor.harm == Harm.MOUNT:  # no error of a dead mount's unlock reaches the program (posix.md)
+    # SQLite ignores an unlock that fails on a dead mount, so a commit may return although it is lost
+    # (docs/reference/posix.md). So check that the mount is alive before recording the commit.
+    if actor.harm == Harm.MOUNT:
         os.statvfs(actor.folder)
     if counts:
         actor.numbers[actor.number] = number + 1
@@ -145,7 +157,7 @@ def use_database(actor: Actor, seed: float) -> None:
                     db.execute(f"pragma wal_checkpoint({chance.choice(CHECKPOINTS)})").fetchall()
                 elif actor.sees_all:
                     check_rows(db, list(actor.numbers[:ACTORS]))
-                time.sleep(chance.random() / 50)  # SQLite has no queue for its locks
+                time.sleep(chance.random() / 50)  # SQLite does not queue waiters for its locks, so let others get them
     except sqlite3.Error as error:
         waited = error.sqlite_errorname.startswith(("SQLITE_BUSY", "SQLITE_PROTOCOL"))
         failed = actor.harm and error.sqlite_errorname.startswith(("SQLITE_IOERR", "SQLITE_CANTOPEN"))
@@ -153,7 +165,11 @@ def use_database(actor: Actor, seed: float) -> None:
 
 
 def transact(actor: Actor) -> None:
-    """Some rounds have long pauses, in which one mount is the only user, or the last user removes the log."""
+    """Keeps starting short-lived programs that use the database.
+
+    Some rounds pause for long between them, so that at times only one mount uses the database, or the last user to
+    close it removes the WAL file.
+    """
     pause = actor.round.chance("pause").choice((0, 0.1, 1))
 
     def step(_: int) -> None:

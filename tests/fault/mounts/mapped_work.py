@@ -1,6 +1,6 @@
-"""Stores into a mapped array, of which each mount has every fourth word. numbers[N]: the value of N that counts.
+"""A workload in which four mounts write to one memory-mapped array; every fourth word belongs to the same mount.
 
-numbers[4 + N]: the times that N has been ready to sync.
+Shared numbers[N] is the last value that actor N has synced. numbers[4 + N] counts how often it has been ready to sync.
 """
 
 import mmap
@@ -12,20 +12,26 @@ WORDS = mmap.PAGESIZE // WORD.size  # of a page
 
 
 def words_of(owner: int, size: int) -> list[int]:
-    """All of its words in the first page, and one in every second page: the kernel can't join those in a request."""
+    """Returns the indexes of the words that `owner` writes: every fourth in the first page, then one per two pages.
+
+    The clean pages in between keep the kernel from merging the dirty ones into one write request.
+    """
     return [*range(owner, WORDS, MOUNTS), *range(2 * WORDS + owner, size // WORD.size, 2 * WORDS)]
 
 
 def check_words(data: bytes, least: list[int]) -> None:
     words = memoryview(data).cast("q")
     for owner in range(MOUNTS):
-        # Only the lowest byte is stored, and it stops before it would wrap.
+        # Actors write only a word's lowest byte, and stop counting at 255, so a word's value never decreases.
         old = [word for word in words_of(owner, len(data)) if words[word] < least[owner]]
         assert not old, f"{len(old)} words are old: {old[0]} is {words[old[0]]}, although {least[owner]} was synced"
 
 
 def await_others(actor: Actor) -> None:
-    """As the ranks of a parallel job do, so that all sync at once. It goes on without one that a fault holds up."""
+    """Waits for the other actors, so that all sync at once, as the ranks of a parallel job do.
+
+    Gives up after a short time, since a fault may hold one of them up.
+    """
     actor.numbers[MOUNTS + actor.number] = turn = actor.numbers[MOUNTS + actor.number] + 1
     actor.round.holds_soon(lambda: min(actor.numbers[MOUNTS : 2 * MOUNTS]) >= turn, SLOWNESS**2 / 4)
 
@@ -54,5 +60,5 @@ def stores(pages: int) -> Workload:
     return Workload(make("file", bytes(pages * mmap.PAGESIZE)), store, verify, frees_space=False)
 
 
-# The wide ones dirty more pages than the kernel sends requests at once (max_background).
+# "wide-stores" dirties more pages than the kernel can have write requests in flight (FUSE's max_background).
 WORKLOADS = {"stores": stores(3), "wide-stores": stores(800)}

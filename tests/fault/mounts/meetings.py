@@ -1,6 +1,7 @@
-"""Each call that changes a file meets each one that reads it, on any two mounts, with a third in the background.
+"""A workload that changes a file by a random call on one mount, and checks the result by a random call on any mount.
 
-One process makes the calls one after the other, so it knows what each must see. Byte 0 belongs to the background.
+One process makes all these calls in sequence, so it knows what each must see. Meanwhile a second process keeps using
+the file in the background. It writes only byte 0, which the checks ignore.
 """
 
 import collections
@@ -18,7 +19,7 @@ from actor import MOUNTS, Actor, File, Round, Workload, difference, make
 FIRST = bytes(range(1, 251)) * 20
 LARGEST = 30_000
 TIMES = ("st_mtime_ns", "st_ctime_ns")
-PUNCH_HOLE = 3  # with FALLOC_FL_KEEP_SIZE
+PUNCH_HOLE = 3  # FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -26,8 +27,8 @@ class Model:
     def __init__(self) -> None:
         self.data, self.mode, self.links = bytearray(FIRST), 0o644, 1
         self.note: bytes | None = None
-        self.times = dict.fromkeys(TIMES, 0)  # as they were last seen
-        self.outdated: set[str] = set()  # the times that a call has changed since
+        self.times = dict.fromkeys(TIMES, 0)  # the mtime and ctime that the last stat returned
+        self.outdated: set[str] = set()  # the names of the times that must differ at the next stat
 
     def put(self, offset: int, data: bytes) -> None:
         self.resize(max(len(self.data), offset))
@@ -38,7 +39,7 @@ class Model:
 
 
 class Side:
-    """The file on one mount. Its methods change_* and see_* are the calls."""
+    """The file as opened on one mount. Methods change_* modify it and the model; see_* compare it with the model."""
 
     def __init__(self, actor: Actor, name: str, model: Model, chance: random.Random) -> None:
         self.actor, self.path, self.model, self.chance = actor, actor.folder / name, model, chance
@@ -158,7 +159,8 @@ class Side:
 
     def see_sendfile(self) -> None:
         with tempfile.TemporaryFile(buffering=0) as copy:
-            os.sendfile(copy.fileno(), self.fd, 0, os.fstat(self.fd).st_size)  # posix.md: it asks for no size itself
+            # Fstat first, since sendfile alone may use the kernel's outdated file size (docs/reference/posix.md).
+            os.sendfile(copy.fileno(), self.fd, 0, os.fstat(self.fd).st_size)
             self.compare(os.pread(copy.fileno(), 1 << 20, 0))
 
     def see_fstat(self) -> None:
@@ -170,7 +172,7 @@ class Side:
     def see_access(self) -> None:
         allowed = os.access(self.path, os.X_OK)
         if not allowed:
-            self.path.stat()  # tells a refusal from an error of the mount
+            self.path.stat()  # os.access hides errors, so let stat raise if the mount has failed
         assert allowed == bool(self.model.mode & stat.S_IXUSR), f"access(X_OK) ignores the mode {self.model.mode:o}"
 
     def see_listing(self) -> None:
@@ -220,7 +222,7 @@ BACKGROUNDS: dict[str, Callable[[File], Callable[[int], object]]] = {
 
 
 def cast(round: Round, name: str) -> tuple[str, int]:
-    """What goes on in the background of this file, and on which mount."""
+    """Returns which background activity runs on the file `name`, and on which mount. All processes get the same."""
     chance = round.chance(name)
     return chance.choice(list(BACKGROUNDS)), chance.randrange(MOUNTS)
 

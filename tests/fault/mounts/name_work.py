@@ -1,4 +1,4 @@
-"""What programs on several machines do to the same names."""
+"""Workloads in which programs on several mounts create, rename and list the same names."""
 
 import contextlib
 import os
@@ -12,9 +12,11 @@ from collections.abc import Callable
 from actor import MOUNTS, Actor, Harm, Round, Workload, make
 from support.user_site import HOMES
 
-# ---- claims. numbers[0]: the jobs that are ready; numbers[4 * JOB + N + 1]: whether N has won or lost ----
+# ---- all actors race to claim each job, and only one may win ----
+# Shared numbers[0]: how many jobs are ready. numbers[4 * JOB + N + 1]: whether actor N has won or lost that job.
 
-WON, LOST, OFFERED = 1, 2, 3  # the last is the victim's, until it has tried the job itself
+# OFFERED is the state of the actor that has created the job, until it has tried to claim the job itself.
+WON, LOST, OFFERED = 1, 2, 3
 CLAIMS: list[Callable[[pathlib.Path, int], object]] = [
     lambda at, _: (at / "job").rename(at / "claimed"),
     lambda at, who: (at / "job").rename(at / f"claimed-by-{who}"),
@@ -31,7 +33,11 @@ def sync_names(actor: Actor, name: object) -> None:
 
 
 def claim(actor: Actor) -> None:
-    """The victim makes the jobs. At every other one it comes first, and so answers its claim by itself."""
+    """The actor on the faulty mount creates jobs, and all actors try to claim them.
+
+    For every second job, the others wait, so that the creator claims it first, and its mount can answer that claim
+    without waiting for the metaserver.
+    """
 
     def try_job(job: int) -> None:
         outcome = LOST
@@ -57,7 +63,7 @@ def claim(actor: Actor) -> None:
         patience = time.monotonic() + 0.5
         while job % 2 and actor.numbers[0] == job + 1 and time.monotonic() < patience:
             time.sleep(0.0002)
-        if actor.numbers[MOUNTS * job + actor.round.victim + 1]:  # a crash may have made its mkdir fail
+        if actor.numbers[MOUNTS * job + actor.round.victim + 1]:  # skip a job whose creation a crash has made fail
             try_job(job)
 
     actor.repeat(offer if actor.mount == actor.round.victim else chase)
@@ -74,7 +80,8 @@ def verify_claims(round: Round) -> None:
             assert listings == listings[:1] * MOUNTS, f"the mounts disagree about job {job}: {listings}"
 
 
-# ---- atomic saves, with readers and walkers of the tree. numbers[N]: the last save of N that counts ----
+# ---- a file that is replaced by renames while others read it, or copy its directory ----
+# Shared numbers[N]: the number of actor N's last confirmed save.
 
 NAME = "tree/state"
 

@@ -1,4 +1,4 @@
-"""What a process has reached stays within its reach, and keeps a true path, while other mounts change names."""
+"""Workloads that check that working directories and open files keep correct paths while other mounts change names."""
 
 import contextlib
 import os
@@ -9,10 +9,11 @@ from actor import MOUNTS, Actor, Round, Workload, make
 from support.environment import SLOWNESS
 from support.wait import holds_within
 
-# ---- shells whose directories are moved. numbers[N]: the moves of shell N; numbers[4 + N]: those it has seen, plus 1 ----
+# ---- processes ("shells") whose working directories another mount moves ----
+# Shared numbers[N]: how often shell N's directory was moved. numbers[4 + N]: the moves that the shell has seen, plus 1.
 
 PARENTS = 3
-FOLLOWING = 20 * SLOWNESS  # seconds in which a mount follows a move, even if a fault comes between
+FOLLOWING = 20 * SLOWNESS  # seconds within which getcwd must show a move, even if a fault intervenes
 
 
 def make_parents(round: Round) -> None:
@@ -33,13 +34,16 @@ def move(actor: Actor) -> None:
         if actor.numbers[MOUNTS + shell] > (moves := actor.numbers[shell]):
             (actor.folder / place_of(shell, moves)).rename(actor.folder / place_of(shell, moves + 1))
             actor.numbers[shell] += 1
-        time.sleep(0.01)  # the shells take longer than this
+        time.sleep(0.01)  # poll; the shells take longer than this to notice a move
 
     actor.repeat(step)
 
 
 def sit(actor: Actor) -> None:
-    """It never names its new place, which would tell the kernel of it."""
+    """Stays in a directory that another mount keeps moving, and checks that getcwd and ".." follow each move.
+
+    It never looks up the new path, since that would tell the kernel of the move.
+    """
 
     def step(moves: int) -> None:
         actor.numbers[MOUNTS + actor.number] = moves + 1
@@ -61,9 +65,9 @@ def move_or_sit(actor: Actor) -> None:
         sit(actor)
 
 
-# ---- all mounts create files in the same new directories. numbers[N]: the directory in which N has done that ----
+# ---- all mounts create files in the same new directories. Shared numbers[N]: actor N's current directory ----
 
-CROWD = 5  # files of each
+CROWD = 5  # files that each actor creates in each directory
 
 
 def crowd(actor: Actor) -> None:
@@ -88,11 +92,14 @@ def verify_crowds(round: Round) -> None:
         assert listings == listings[:1] * MOUNTS, f"the mounts disagree about directory {name}: {listings}"
 
 
-# ---- beside every workload ----
+# ---- the second user, who runs alongside every workload ----
 
 
 def stand_by(round: Round, folder: pathlib.Path, forbidden: pathlib.Path | None) -> None:
-    """The other user sits in `folder`, which nobody changes, and can't get into the `forbidden` one."""
+    """Stays in `folder`, which nobody changes, and checks that getcwd and /proc/self/fd keep showing its true path.
+
+    At the end, checks that this user can't list `forbidden`, the other user's home.
+    """
     os.chdir(folder)
     with open(folder / "program", "rb") as program:
         while round.is_running():
@@ -100,7 +107,7 @@ def stand_by(round: Round, folder: pathlib.Path, forbidden: pathlib.Path | None)
             assert os.getcwd() == str(folder), f"getcwd gives {os.getcwd()}"
             link = os.readlink(f"/proc/self/fd/{program.fileno()}")
             assert link == str(folder / "program"), f"/proc shows an untouched file as {link}"
-            time.sleep(0.05 * SLOWNESS)  # a wrong path stays wrong, so the processors are left to the workload
+            time.sleep(0.05 * SLOWNESS)  # a wrong path stays wrong, so check rarely, and leave the CPUs to the workload
     if forbidden:
         with contextlib.suppress(PermissionError):
             raise AssertionError(f"the other user's home shows {os.listdir(forbidden)}")

@@ -1,4 +1,4 @@
-"""One round: a user's workload under a fault, beside the other user, and the checks that follow every workload."""
+"""Runs one round of the checker of mounts: a workload under a fault, and then the checks common to all workloads."""
 
 import functools
 import os
@@ -15,7 +15,7 @@ from support.users import ANN, BOB, ROOT
 
 
 class Play:
-    """Every call must end within `patience` seconds once the fault is gone."""
+    """One round: a workload under a fault. Calls that still run `patience` seconds after its end count as hung."""
 
     def __init__(self, scene: Scene, name: str, workload: Workload, fault: Fault, victim: int, patience: float) -> None:
         self.scene, self.site, self.workload, self.fault, self.patience = scene, scene.site, workload, fault, patience
@@ -26,7 +26,7 @@ class Play:
         self.checks_sync = not workload.frees_space and not fault.harm
 
     def run(self, seconds: float) -> list[str]:
-        """The findings. Each stage runs only if those before it have none."""
+        """Runs the round's stages in order, and returns the violations found by the first stage that finds any."""
         evictions, run, patience = self.scene.evictions(), self.processes.run, self.patience
         found = (
             run("preparing", self.user, self._prepare_files, 3 * patience)
@@ -51,9 +51,10 @@ class Play:
         self.workload.prepare(self.round)
 
     def _prepare_cluster(self) -> None:
-        self.site.shell(self.user, f"shoal sync {self.round.folders[0]}")  # it may report a loss of the round before
+        # Ignore the exit status, since this sync may report data that the previous round has lost.
+        self.site.shell(self.user, f"shoal sync {self.round.folders[0]}")
         if self.checks_sync:
-            self.site.run("sync")  # what dead mounts and removed files have left
+            self.site.run("sync")  # syncs what earlier rounds' dead mounts and removed files have left unsynced
 
     def _act(self, seconds: float) -> list[str]:
         round = self.round
@@ -77,7 +78,11 @@ class Play:
         return list(self.processes.join(self.patience))
 
     def _sync_or_mount_again(self) -> list[str]:
-        """Before anything reads the files, as a mount syncs a file that it hands over."""
+        """In some rounds, checks that a sync or unmount leaves nothing unsynced. Remounts a dead or unmounted mount.
+
+        Must run before anything reads the files. A mount also syncs a file when it gives up its lease to another mount,
+        and that would hide an incomplete sync.
+        """
         way = self.scene.chance.choice(("sync", "umount", "umount", "shoal sync")) if self.checks_sync else ""
         found = way and self.processes.run(way, ROOT, functools.partial(self._sync, way), 2 * self.patience)
         if not found and (way == "umount" or self.fault.harm == Harm.MOUNT):
@@ -94,7 +99,10 @@ class Play:
         self.site.assert_all_synced()
 
     def _sync_by_device(self, mount: pathlib.Path) -> bool:
-        """Does to this mount what sync(2) does, which would also reach the mounts of other tests."""
+        """Syncs this mount as sync(2) would, by an fsync of the loop devices through which it notices that call.
+
+        Returns False if the mount has no such device. The real sync(2) would also reach the mounts of other tests.
+        """
         devices = self.site.sync_devices(mount.name)
         for name in devices:
             with open(name, "rb") as device:

@@ -1,4 +1,4 @@
-"""The processes of a round, and what they find."""
+"""Runs the processes of one round of the checker of mounts, and collects their failures."""
 
 import multiprocessing
 import os
@@ -14,10 +14,10 @@ FORK = multiprocessing.get_context("fork")
 
 
 class Processes:
-    """Whatever touches a mount runs in one of these, as it may hang or get SIGBUS."""
+    """A group of child processes. The checker uses mounts through these, since such calls may hang or get SIGBUS."""
 
     def __init__(self, environments: Mapping[int, Mapping[str, str]]) -> None:
-        self.environments = environments  # of each user
+        self.environments = environments  # the environment variables for each user id
         self.complaints = FORK.SimpleQueue()
         self.running: list[tuple[str, multiprocessing.process.BaseProcess, bool]] = []
 
@@ -36,7 +36,7 @@ class Processes:
         self.running.append((who, process, may_fault))
 
     def join(self, seconds: float) -> list[str]:
-        """What they have found."""
+        """Waits up to `seconds` for all processes, and returns a message for each that has failed, crashed or hung."""
         found, end = [], time.monotonic() + seconds
         for who, process, may_fault in self.running:
             process.join(max(end - time.monotonic(), 0))

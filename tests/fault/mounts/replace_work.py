@@ -1,4 +1,5 @@
-"""One mount replaces names by renames, and what the other mounts have reached by those names must still open."""
+"""Workloads in which one mount replaces names by renames, while the other mounts must still be able to open the files.
+"""
 
 import contextlib
 import os
@@ -13,7 +14,7 @@ from support.users import ANN, BOB, acting_as
 
 
 def beside_the_victim(replace: Callable[[Actor], None], use: Callable[[Actor], None]) -> Callable[[Actor], None]:
-    """One actor that no fault harms replaces the names, and all others use them."""
+    """Returns an actor function that runs `replace` on one mount that the fault does not hit, and `use` elsewhere."""
     return lambda actor: (replace if actor.number == (actor.round.victim + 1) % MOUNTS else use)(actor)
 
 
@@ -42,14 +43,18 @@ def follow(actor: Actor) -> None:
     actor.repeat(step)
 
 
-# ---- a file that is saved anew while others hold it without having opened it. numbers[0]: the saves ----
-# numbers[1 + N]: the saves after which actor N has taken hold of the file, plus 1
+# ---- a file that is replaced while others hold it by an O_PATH descriptor or a bind mount ----
+# Shared numbers[0]: how often it was replaced. numbers[1 + N]: the value of numbers[0] when actor N last took hold of
+# the file, plus 1.
 
-Hold = Callable[[Actor], contextlib.AbstractContextManager[pathlib.Path]]  # gives another path to the file
+Hold = Callable[[Actor], contextlib.AbstractContextManager[pathlib.Path]]  # holds the file, and yields a path to it
 
 
 def save(actor: Actor) -> None:
-    """It waits for the holders, as a file may go while a lookup is still under way."""
+    """Keeps replacing the file, each time after all holders have taken hold of the current one.
+
+    It must wait for them, since a file may be deleted while a lookup of it is still in progress.
+    """
     holders = [one for one in range(MOUNTS) if one != actor.number and not actor.round.harm_to(one)]
 
     def step(count: int) -> None:
@@ -80,7 +85,8 @@ def holding(hold: Hold) -> Callable[[Actor], None]:
             with hold(actor) as path:
                 actor.numbers[1 + actor.number] = count + 1
                 actor.round.holds_soon(lambda: actor.numbers[0] > count)
-                time.sleep(actor.random.random() / 20)  # the metaserver may delete the file meanwhile
+                # Give the metaserver time to delete the replaced file, if it would.
+                time.sleep(actor.random.random() / 20)
                 with acting_as(actor.round.user):
                     got = path.read_bytes()
             assert got == b"save %d" % count, f"the file of save {count} has {got!r}"

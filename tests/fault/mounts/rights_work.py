@@ -1,4 +1,4 @@
-"""Who may use a file: locks whose holders end, and modes that their owner changes."""
+"""Workloads about access to a file: locks whose holders exit or are killed, and modes that the owner changes."""
 
 import fcntl
 import os
@@ -9,7 +9,7 @@ from collections.abc import Callable
 from actor import MOUNTS, Actor, Harm, Round, Workload, make
 from support.users import ANN, BOB, acting_as
 
-# ---- processes that end without unlocking. numbers[N]: how many are inside lock N ----
+# ---- processes that end without unlocking. Shared numbers[N]: how many processes hold lock N ----
 
 WHOLE_FILE = struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0)
 LOCKS: list[Callable[[int], object]] = [
@@ -17,11 +17,14 @@ LOCKS: list[Callable[[int], object]] = [
     lambda fd: fcntl.lockf(fd, fcntl.LOCK_EX),
     lambda fd: fcntl.fcntl(fd, fcntl.F_OFD_SETLKW, WHOLE_FILE),
 ]
-NOT_ALONE = 255  # an exit status that is no errno
+NOT_ALONE = 255  # a holder's exit status if another process had the lock too; no errno has this value
 
 
 def hold(actor: Actor, lock: int, flags: int, is_killed: bool) -> int:
-    """The life of a holder. Gives its exit status."""
+    """Runs in a child process: takes a lock, checks that nobody else has it, and never unlocks.
+
+    Kills itself if `is_killed`. Otherwise returns the exit status: 0, an errno, or NOT_ALONE.
+    """
     try:
         LOCKS[lock](actor.open(f"lock{lock}", flags))
     except OSError as error:
@@ -38,7 +41,8 @@ def hold(actor: Actor, lock: int, flags: int, is_killed: bool) -> int:
 def start_holders(actor: Actor) -> None:
     def step(_: int) -> None:
         lock, is_killed = actor.random.randrange(len(LOCKS)), actor.random.random() < 0.5
-        flags = actor.random.choice((os.O_RDWR, os.O_WRONLY if lock else os.O_RDONLY))  # fcntl locks need a writer
+        # An exclusive fcntl lock needs a descriptor that is open for writing; flock (lock 0) does not.
+        flags = actor.random.choice((os.O_RDWR, os.O_WRONLY if lock else os.O_RDONLY))
         if not (holder := os.fork()):
             os._exit(hold(actor, lock, flags, is_killed))
         status = os.waitstatus_to_exitcode(os.waitpid(holder, 0)[1])
@@ -49,11 +53,11 @@ def start_holders(actor: Actor) -> None:
     actor.repeat(step)
 
 
-# ---- a log whose owner opens and closes it to the other user, who follows it on another mount ----
+# ---- a log whose owner keeps granting and revoking read access, while another user reads it on another mount ----
 
 
 def switch_modes(actor: Actor) -> None:
-    """One process acts for both, so that the other user's call follows the change at once."""
+    """Checks that a chmod applies at once on another mount. One process acts as both users, so no time passes."""
     owner, other, name = actor.round.user, ANN + BOB - actor.round.user, f"log{actor.number}"
     there = Actor(actor.round, actor.number, (actor.mount + actor.random.randrange(1, MOUNTS)) % MOUNTS)
     if actor.harm or there.harm:

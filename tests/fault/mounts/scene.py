@@ -1,4 +1,4 @@
-"""The cluster and the mounts of one run, in a shape that follows from the seed."""
+"""Sets up the cluster and the four mounts for the checker of mounts, in a configuration that the seed chooses."""
 
 import contextlib
 import os
@@ -15,39 +15,50 @@ from support.user_site import HOMES, KEYS, PUBLIC, UserSite, home
 from support.users import ANN, acting_as
 from support.wait import holds_within
 
-SESSION_TIMEOUT, BRIEF_TRUST = 10 * SLOWNESS, 3  # seconds; the second with standbys
-KERNELS = ("", "", "", "mount:expiry", "mount:resend")  # what is left out to imitate older ones
-KEY_WEIGHTS = (4, 1, 1)  # of KEYS
+# In seconds. BRIEF_TRUST is for how long a client trusts its caches without an answer from the metaserver, in a cluster
+# with standbys.
+SESSION_TIMEOUT, BRIEF_TRUST = 10 * SLOWNESS, 3
+# Values for SHOAL_TEST_LEAVE_OUT, each of which makes a mount do without a feature that older kernels lack.
+KERNELS = ("", "", "", "mount:expiry", "mount:resend")
+KEY_WEIGHTS = (4, 1, 1)  # how often each of KEYS is drawn: root-squash, client, cluster
 QUIET = re.compile("session .* (opened|by the client)|inventory of|is listening|registered from")
-BALLAST = 20_000 // SLOWNESS**3  # files that a mount has cached, so that it takes a while to drop them all
+BALLAST = 20_000 // SLOWNESS**3  # files that a mount caches before a fault, so that invalidating them takes a while
 QUIET_PLACE = "far/quiet"  # in each home: a directory with a file "program", which nothing changes
 
 
 class Shape(NamedTuple):
-    """Of a mount."""
+    """The command-line flags and environment variables with which a mount is started."""
 
     flags: list[object]
     environment: dict[str, str]
 
 
 class Scene(contextlib.ExitStack):
-    """Each mount has a key of the kind `key`, or else draws one. `environment` is the mounts'."""
+    """A cluster with four mounts.
+
+    Each mount gets a key of the kind `key`, or of a random kind if that is "". `environment` has extra variables for
+    the mounts' processes.
+    """
 
     def __init__(
         self, chance: random.Random, programs: pathlib.Path, standbys: bool, key: str, environment: dict[str, str]
     ) -> None:
         super().__init__()
         self.chance, self.standbys = chance, standbys
-        self.told: list[str] = []  # its shape, in words
+        self.told: list[str] = []  # descriptions of the chosen configuration, for the output
         self.crashes: dict[int, list[float]] = {mount: [] for mount in range(MOUNTS)}
         try:
             settings = {"session-timeout": f"{SESSION_TIMEOUT}s"}
             self.site = self.enter_context(UserSite(3, 3 if standbys else 1, settings=settings, programs=programs))
-            self.relay = None if standbys else self.site.relay()  # a standby would tell mount 0 the way around it
+            # Mount 0 connects through a relay, so that faults can cut its connection. That does not work with standbys,
+            # which would tell the mount the primary's direct address.
+            self.relay = None if standbys else self.site.relay()
             self.shapes = [self._draw_shape(mount, key, environment) for mount in range(MOUNTS)]
             self.mounts = [self._mount(shape) for shape in self.shapes]
             self.environments = {user: self._settle_in(user) for user in HOMES}
-            if chance.random() < 0.5:  # from then on, a write without a grant waits for the chunkservers
+            # Take a snapshot in half of the runs. After one, a write into an existing chunk may need a copy of it, so
+            # the mount waits for the chunkservers unless it already has permission to write that chunk.
+            if chance.random() < 0.5:
                 self.site.run("snapshot", "create", "shoal:/", "first")
                 self.told.append("a snapshot")
         except BaseException:
@@ -69,31 +80,35 @@ class Scene(contextlib.ExitStack):
         return pathlib.Path(self.site.new_mount(*shape.flags, programs=None, **shape.environment))
 
     def _settle_in(self, user: int) -> dict[str, str]:
-        """Gives the environment in which this user runs `shoal`."""
+        """Creates a directory in this user's home that no workload changes. Returns the user's environment."""
         place = home(self.mounts[0], user) / QUIET_PLACE
         self.site.do(user, f"mkdir -p {place}; touch {place}/program")
         key = self.site.make_key(f"user-{user}", "--root-squash", user=user)
         return {"PATH": f"{self.site.users_shoal.parent}:/usr/bin:/bin", "HOME": "/nonexistent", "SHOAL_KEY": str(key)}
 
     def mount_again(self, mount: int) -> None:
-        """At a new place, after it has died or was unmounted."""
+        """Replaces mount number `mount`, which has died or was unmounted, with a new one at a new mount point."""
         subprocess.run(["fusermount3", "-uzq", self.mounts[mount]])
         self.mounts[mount] = self._mount(self.shapes[mount])
         self.crashes[mount].clear()
 
     def load_ballast(self, mount: int) -> None:
-        """In a process of a user's."""
+        """Makes the mount cache the attributes of many files, creating them if needed. Call it as an ordinary user."""
         folder = self.mounts[mount] / PUBLIC / "ballast"
         if not folder.exists():
             folder.mkdir()
             for name in range(BALLAST):
                 os.close(os.open(f"{folder}/{name}", os.O_RDONLY | os.O_CREAT))
-            subprocess.run(["shoal", "sync", folder], capture_output=True)  # it may report a loss of the round before
+            # Ignore the exit status, since this sync may report data that the previous round has lost.
+            subprocess.run(["shoal", "sync", folder], capture_output=True)
         for entry in os.scandir(folder):
             entry.stat()
 
     def await_healed(self, victim: int) -> None:
-        """A lock makes the mount drop what is outdated."""
+        """Waits until the cluster is healthy and all mounts answer.
+
+        Then takes a lock on the mount `victim`, since that makes it invalidate its outdated caches.
+        """
         self.site.await_well()
         with acting_as(ANN):
             for mount in self.mounts:
@@ -106,17 +121,17 @@ class Scene(contextlib.ExitStack):
             raise AssertionError(f"locks have outlived their holders: {self.site.run('locks')}")
 
     def end_dead_sessions(self) -> None:
-        """So that none is evicted during a later round."""
+        """Evicts the sessions of dead mounts now, so that the metaserver does not evict them during a later round."""
         alive = {f"mount:{mount}" for mount in self.mounts}
         for client in self.site.ask("clients")["clients"]:
             if client["name"].startswith("mount:") and client["name"] not in alive:
-                self.site.shoal("evict", client["session_hex"])  # it may just have ended
+                self.site.shoal("evict", client["session_hex"])  # ignore failure: the session may just have ended
 
     def evictions(self) -> int:
         return sum(self.site.log(name).count("did not return a lease") for name in self.site.metaservers)
 
     def show_logs(self, seconds: float) -> None:
-        """The last lines of these seconds."""
+        """Prints the last lines that the metaservers and mounts have logged within the past `seconds`."""
         since = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() - seconds))
         for name in [*self.site.metaservers, *(mount.name for mount in self.mounts)]:
             lines = [line for line in self.site.log(name).splitlines() if line >= since and not QUIET.search(line)]

@@ -1,4 +1,4 @@
-"""The faults that strike a scene during a round. Their pauses are the faults themselves."""
+"""The faults that the checker of mounts injects. The sleeps here are how long a fault lasts, not waits for an event."""
 
 import os
 import signal
@@ -11,7 +11,7 @@ from scene import BRIEF_TRUST, SESSION_TIMEOUT, Scene
 from support.dev_cluster import has_ended, worker_of
 from support.wait import await_that
 
-Strike = Callable[[Scene, Round], object]  # ends when the fault is taken away
+Strike = Callable[[Scene, Round], object]  # injects a fault, and returns when it has ended the fault
 
 
 def calm(*_: object) -> None:
@@ -27,7 +27,10 @@ def stall(least: float, most: float) -> Strike:
 
 
 def suspend(scene: Scene, round: Round) -> None:
-    """The victim's programs are idle when it stops. They go on after its session has ended, and before it wakes."""
+    """Imitates a suspended machine: freezes the victim mount, while its programs pause, until its session has ended.
+
+    The programs resume shortly before the mount does.
+    """
     mount = scene.mounts[round.victim]
     session = scene.site.session_of(mount)
     round.flags[Flag.REST] = 1
@@ -78,7 +81,7 @@ def take_over(scene: Scene, _: Round) -> None:
 
 
 def may_crash(scene: Scene, victim: int) -> bool:
-    """A mount gives up at the third crash in a minute."""
+    """Returns whether this mount can take another crash. A mount gives up at the third crash within a minute."""
     return sum(at > time.monotonic() - 70 for at in scene.crashes[victim]) < 2
 
 
@@ -95,7 +98,8 @@ def kill(scene: Scene, round: Round) -> None:
 
 
 def upgrade(scene: Scene, round: Round) -> None:
-    scene.site.shoal("mount", "--upgrade", str(scene.mounts[round.victim]))  # it may refuse while programs wait
+    # Ignore the exit status, since the mount may refuse to upgrade while programs wait for it.
+    scene.site.shoal("mount", "--upgrade", str(scene.mounts[round.victim]))
 
 
 def silence(meanwhile: Strike) -> Strike:
@@ -112,7 +116,7 @@ def silence(meanwhile: Strike) -> Strike:
 class Fault(NamedTuple):
     strike: Strike
     harm: Harm = Harm.NONE
-    fits: Callable[[Scene, int], bool] = lambda *_: True  # to a scene and a victim
+    fits: Callable[[Scene, int], bool] = lambda *_: True  # whether the fault is possible in this cluster, on this mount
 
 
 def has_relay(scene: Scene, victim: int) -> bool:

@@ -1,4 +1,4 @@
-"""What becomes of writes, synced or not, when their mount sleeps, dies or is unmounted."""
+"""Workloads that check what becomes of synced and unsynced writes when their mount is frozen, dies or is unmounted."""
 
 import contextlib
 import os
@@ -8,14 +8,17 @@ from collections.abc import Iterator
 from actor import MOUNTS, WORD, Actor, Round, Workload, difference, make, put, record
 from support.cluster_site import CHUNK
 
-# ---- overwrites in large files, which watchers tell by their times, as rsync does ----
-# numbers[2 * FILE]: the last overwrite that has begun; numbers[2 * FILE + 1]: the last that is synced
+# ---- overwrites in large files, which watchers must be able to detect by mtime and ctime, as rsync does ----
+# Shared numbers[2 * FILE]: the last overwrite that has begun. numbers[2 * FILE + 1]: the last that is synced.
 
 TABLES = 3 * MOUNTS
 
 
 def make_tables(round: Round) -> None:
-    """An overwrite in a chunk other than the last can't change the size, and so needs no word to the metaserver."""
+    """Creates files of two chunks, whose first chunk the workload overwrites.
+
+    Such an overwrite can't change the file's size, so the client does it without waiting for the metaserver.
+    """
     for table in range(TABLES):
         with open(round.folders[0] / f"table{table}", "wb", buffering=0) as file:
             for at in 0, CHUNK:
@@ -39,10 +42,14 @@ def watch(actor: Actor, files: list[int]) -> None:
 
     def look(table: int) -> None:
         value = least = actor.numbers[2 * table + 1]
-        if actor.round.chance(f"table{table}").random() < 0.5:  # a reader takes the lease from the writer; stat doesn't
+        # Read only about half of the files: a read takes the file's lease from the writer, while stat alone does not,
+        # and both cases must be tested.
+        if actor.round.chance(f"table{table}").random() < 0.5:
             (read,) = WORD.unpack(os.pread(files[table], WORD.size, 0))
             assert read >= least, f"table {table} has overwrite {read}, although {least} was synced"
-            if table % MOUNTS != actor.mount:  # the writer's own kernel shows the bytes before write(2) has returned
+            # On the writer's own mount, the page cache shows new bytes before write(2) has returned, so the times need
+            # not have changed yet.
+            if table % MOUNTS != actor.mount:
                 value = read
         now = os.fstat(files[table])
         before, begun = seen.get(table, (now, value))
@@ -53,7 +60,7 @@ def watch(actor: Actor, files: list[int]) -> None:
 
     def step(_: int) -> None:
         look(actor.random.randrange(TABLES))
-        time.sleep(actor.random.random() / 20)  # the writer has the file to itself meanwhile
+        time.sleep(actor.random.random() / 20)  # pause, so that the writer is undisturbed for a while
 
     actor.repeat(step)
     for table in range(TABLES):
@@ -75,7 +82,7 @@ def overwrite_or_watch(actor: Actor) -> None:
         actor.attempt(act)
 
 
-# ---- journals that stay open, each mostly written by one mount. numbers[N]: the entries of N that count ----
+# ---- journals that stay open, each mostly written by one mount. Shared numbers[N]: actor N's synced entries ----
 
 
 def keep_journal(actor: Actor) -> None:
@@ -88,7 +95,7 @@ def keep_journal(actor: Actor) -> None:
             assert not actor.has_rested, f"an append that began after the session's end has failed: {error}"
             raise
         actor.numbers[actor.number] += 1
-        time.sleep(0.005)  # so that a journal is mostly idle when it changes hands
+        time.sleep(0.005)  # pause, so that a journal is mostly idle when another mount takes its lease
 
     def act() -> None:
         with all_open(actor, "journal", MOUNTS, os.O_WRONLY | os.O_APPEND) as journals:
@@ -104,19 +111,19 @@ def verify_journals(round: Round) -> None:
     assert len(entries) == len(wanted) or round.had_errors(), f"{len(entries)} entries for {len(wanted)}"
 
 
-# ---- output that its programs leave to a later sync. numbers[N]: the batches of N that count ----
+# ---- output files whose writers leave the sync to somebody else. Shared numbers[N]: actor N's finished batches ----
 
 BATCHES = 8
-SHAPES = (  # of a batch: files, chunks of each, and bytes in each of those
-    (1, 5, 30_000),  # more chunks than a client syncs one by one
+SHAPES = (  # the kinds of batch, as (files, chunks in each file, bytes in each chunk)
+    (1, 5, 30_000),  # files with several chunks
     (1, 9, 5000),
-    (40, 1, 100),  # in all, more files than that
+    (40, 1, 100),  # over all batches, more than the 256 files that a client syncs one by one
     (1, 1, (1 << 20) + 5000),  # more than the kernel puts into one request
 )
 
 
 def batch_of(round: Round, writer: int, batch: int) -> dict[str, dict[int, bytes]]:
-    """For each file, the bytes at each offset."""
+    """Returns what `writer` writes in this batch: for each file name, the bytes at each offset."""
     files, chunks, size = round.chance("shape").choice(SHAPES)
     pieces = {chunk * CHUNK: record(writer + batch + chunk, size) for chunk in range(chunks)}
     return {f"{writer}-{batch}-{file}": pieces for file in range(files)}

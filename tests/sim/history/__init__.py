@@ -1,1 +1,1 @@
-"""Random histories of a simulated cluster, and their checker. See docs/internals/simulator.md."""
+"""Runs random calls and faults ("histories") on a simulated cluster, and checks them: docs/internals/simulator.md."""

@@ -1,4 +1,4 @@
-"""The calls that use quotas, clones, snapshots and the mirror. Each raises OSError if Shoal does."""
+"""The calls of a random history that use quotas, clones, snapshots and mirrors. They pass Shoal's OSErrors on."""
 
 import contextlib
 import errno
@@ -13,13 +13,16 @@ from history.file_calls import SCRATCH, Busy, Turn
 from history.model import NAME, only
 
 CLONES, LIMITED, MIRRORED, MIRROR = "/clones", "/a", "/b", "/mirror"
-QUOTA = 1 << 30  # bytes, for LIMITED
+QUOTA = 1 << 30  # the quota of the directory LIMITED, in bytes
 SNAPSHOTS_KEPT = 2
 CONTESTED_FILES = 8
 
 
 def quota(turn: Turn) -> None:
-    """Nothing grows beyond the limit. `shoal meta check` verifies the counted usage in the end."""
+    """Changes one quota, and checks that a file can't be extended beyond another.
+
+    The usage that quotas count is verified at the end of the history, by `shoal meta check`.
+    """
     turn.fs.set_quota(CLONES, max_files=1000 + turn.number)
     with turn.fs.open(f"{LIMITED}/large-{turn.number}", "wb", buffering=0) as opened:
         try:
@@ -42,7 +45,10 @@ def clone(turn: Turn) -> None:
 
 
 def _capture(turn: Turn, source: str, target: str, take: Callable[[], str]) -> str:
-    """`take` makes a snapshot of `target` that has the files of `source`, and returns its name."""
+    """Calls `take`, adds the resulting snapshot to the model, reads its files once, and returns its name.
+
+    `take` must make a snapshot of `target` that has the files of `source`, and return the snapshot's name.
+    """
     with contextlib.ExitStack() as stack:
         seen = {file: stack.enter_context(file.observed()) for file in turn.model.files if file.directory == source}
         try:
@@ -54,7 +60,8 @@ def _capture(turn: Turn, source: str, target: str, take: Callable[[], str]) -> s
     turn.model.snapshots[target, name] = files
     with turn.claim((target, name)):
         for file in files:
-            turn.checker.read(turn.fs, file, file.cells[:64])  # what it shows now, it must show for ever
+            # Records the contents, which must never change afterwards.
+            turn.checker.read(turn.fs, file, file.cells[:64])
     return name
 
 
@@ -95,7 +102,7 @@ def revert(turn: Turn) -> None:
     with turn.claim(key), turn.claim(file), file.changing(dict(past.values), deletes=True):
         verdict.say(f"{file.path()} is restored from {key[1]}")
         for other in turn.model.files:
-            other.shared |= other.directory == file.directory  # a restore takes a snapshot first
+            other.shared |= other.directory == file.directory  # a restore first takes a snapshot of the whole directory
         turn.fs.restore(file.path(), key[1])
 
 
@@ -105,7 +112,10 @@ def _content(fs: shoal.FileSystem, path: str) -> bytes:
 
 
 def _write_while_named(opened: shoal.RawFile, data: bytes) -> bool:
-    """False if it has failed, or has gone to a replaced file, as after `mv`."""
+    """Writes and syncs `data`. Returns whether the write must be visible under the file's name.
+
+    That is not so if a call has failed, or if the file had already been replaced, as `mv` would replace it.
+    """
     with contextlib.suppress(OSError):
         opened.write(data)
         named: bool = opened.stat().nlink > 0
@@ -115,7 +125,10 @@ def _write_while_named(opened: shoal.RawFile, data: bytes) -> bool:
 
 
 def _restore_under_writers(turn: Turn, top: str, files: dict[str, shoal.RawFile], data: bytes) -> list[str]:
-    """Each file is written soon after the restore has made its plan. Returns the paths whose writes must stay."""
+    """Restores `top` while threads write to `files`, just after the restore has reported its first change.
+
+    Returns the paths whose writes must survive the restore.
+    """
     planned, written = threading.Event(), []
 
     def write(path: str, delay: float) -> None:
@@ -138,7 +151,7 @@ def _restore_under_writers(turn: Turn, top: str, files: dict[str, shoal.RawFile]
 
 
 def contested_revert(turn: Turn) -> None:
-    """Another client's write that meets a restore stays in its file."""
+    """Checks that a restore does not lose a write that another client makes to the same file meanwhile."""
     fs, top, data = turn.fs, f"{SCRATCH}/contest-{turn.number}", stamps.encode(turn.model.new_stamp())
     paths = [f"{top}/{number}" for number in range(CONTESTED_FILES)]
     fs.mkdir(top)
@@ -146,7 +159,7 @@ def contested_revert(turn: Turn) -> None:
         fs.open(path, "xb", buffering=0).close()
     fs.create_snapshot(top, "first")
     for path in paths:
-        fs.truncate(path, 1)  # so that there is something to restore
+        fs.truncate(path, 1)  # change the file, so that there is something to restore
     with turn.checker.rack.connect("rival") as rival, contextlib.ExitStack() as stack:
         files = {path: stack.enter_context(rival.open(path, "r+b", buffering=0)) for path in paths}
         for path in _restore_under_writers(turn, top, files, data):
@@ -158,7 +171,9 @@ def contested_revert(turn: Turn) -> None:
 
 def mirror(turn: Turn) -> None:
     if turn.model.restored:
-        raise Busy  # the mirror may have lost its snapshot, and then rightly refuses
+        # After the metadata was restored from a backup, the mirror may have lost its last snapshot, and then rightly
+        # refuses to run. So skip this call.
+        raise Busy
     with turn.claim(MIRROR):
         turn.model.snapshots = {key: files for key, files in turn.model.snapshots.items() if key[0] != MIRROR}
         _capture(turn, MIRRORED, MIRROR, lambda: turn.fs.mirror(MIRRORED, turn.fs, MIRROR).snapshot)

@@ -1,4 +1,4 @@
-"""Runs many histories in parallel, and sums them up."""
+"""Runs many random histories in the simulator in parallel, and summarizes their results."""
 
 import collections
 import concurrent.futures
@@ -18,7 +18,10 @@ PROGRESS_EVERY = 30  # seconds, where the output is no terminal
 
 
 def describe_failure(runner: Runner, command: str, plan: Plan, outcome: Outcome, runs: int, core: int | None) -> str:
-    """`command` runs the plan before any of it was left out."""
+    """Shrinks a failed history in up to `runs` runs, and returns a report with the command that repeats it.
+
+    `command` is the command that runs the whole `plan`.
+    """
     last = outcome
 
     def fails(smaller: Plan) -> bool:
@@ -39,14 +42,14 @@ def describe_failure(runner: Runner, command: str, plan: Plan, outcome: Outcome,
 
 class Batch:
     def __init__(self, runner: Runner, plan_of: Callable[[str], Plan], command: str, shrink_runs: int) -> None:
-        """`command`, followed by a name, runs that one history."""
+        """`command`, followed by a history's name, must be the command line that repeats that history."""
         self._runner, self._plan_of, self._command, self._shrink_runs = runner, plan_of, command, shrink_runs
         self._cores: queue.SimpleQueue[int | None] = queue.SimpleQueue()
         self._simulated = self._processor = 0.0
         self._shown = time.monotonic()
         self.counts: collections.Counter[str] = collections.Counter()
         self.passed: dict[str, bool] = {}
-        self.points: dict[str, list[str]] = {}  # the fault points at which each history had a server die
+        self.points: dict[str, list[str]] = {}  # by history: the FAULT_POINTs at which it has killed a server
 
     def run(self, names: Sequence[str], jobs: int) -> None:
         for core in range(jobs):

@@ -1,4 +1,5 @@
-"""A client's cache disk, and its faults. None of them may show in what the client's calls return."""
+"""Simulates a client's cache disk, with damage and I/O faults. None of them may affect what the client's calls return.
+"""
 
 import errno
 import pathlib
@@ -10,9 +11,9 @@ from history import verdict
 from history.stamps import BLOCK
 from world import Calls
 
-SIZE = 16 << 20  # the least that is allowed
-INDEX = 4096  # bytes at the beginning of a segment, which hold its header and its first records
-FIRST_BLOCK = 260 << 10  # the offset in a segment
+SIZE = 16 << 20  # bytes; the smallest size that a disk cache may have
+INDEX = 4096  # bytes at the start of a cache file (a segment), which hold its header and first records
+FIRST_BLOCK = 260 << 10  # the offset of the first data block in a cache file
 HARMS = ("flip", "flip", "flip-index", "truncate", "swap-files", "swap-blocks", "remove", "roll-back", "roll-back")
 FAILURES = {
     "full": (Calls.GROW, errno.ENOSPC),
@@ -24,7 +25,7 @@ HANGS = {"hung": Calls.ALL, "hung-reads": Calls.READ, "hung-writes": Calls.WRITE
 
 
 class CacheDisk:
-    """Has a directory for the library's cache, and one for that of the model of a mount."""
+    """A simulated disk with two cache directories: one for the library's client, and one for the model of a mount."""
 
     def __init__(self, machine: world.Machine) -> None:
         self._disk = world.Disk(machine, world.ROOT / f"cache-{machine.name}")
@@ -36,7 +37,7 @@ class CacheDisk:
         return {path: path.read_bytes() for path in sorted(self._disk.path.glob("*/*.*"))}
 
     def harm(self, chance: random.Random) -> str:
-        """Changes the files in place. Returns the kind of harm, or "" if there was nothing to harm."""
+        """Damages, swaps, removes or rolls back cache files. Returns the kind of harm, or "" if nothing has changed."""
         with world.time_stopped():
             segments, kind = self._segments(), chance.choice(HARMS)
             if kind == "roll-back" and self._copies:
@@ -54,7 +55,7 @@ class CacheDisk:
         return kind if harmed != segments else ""
 
     def trouble(self, chance: random.Random) -> None:
-        """The disk fails, hangs or is slow, from now on for some seconds."""
+        """Makes the disk fail, hang or be slow for 0.5 to 40 seconds, unless it already does. Returns at once."""
         if self._troubled:
             return
         disk, kind, lasts = self._disk, chance.choice([*FAILURES, *HANGS, "slow"]), chance.choice([0.5, 3, 40])

@@ -1,10 +1,12 @@
-"""Decides, from what is on the disks, which data the injected faults have destroyed.
+"""Decides, from what is on the chunkservers' disks, which data the injected faults have destroyed.
 
-The disks are read just before and just after each fault that destroys something. A stamp is destroyed if the fault
-took its last right copy. What vanishes at any other time, Shoal has lost. But a surplus copy may go while all the wanted
-ones have damage that nobody has read yet.
+Each write consists of a unique number, its "stamp". The disks are read just before and just after each destructive
+fault, and a stamp counts as destroyed if the fault took its last good copy. Data that vanishes at any other time is
+Shoal's fault, with one exception: Shoal may delete a surplus replica while all the others have damage that nobody has
+read yet.
 
-A right copy is an undamaged block in a replica that has missed no write, or in a data part, or one that k parts give.
+A good copy is an undamaged block in a replica that has missed no write, or in a data part of an erasure-coded chunk, or
+a block that can be reconstructed from k parts.
 """
 
 import collections
@@ -13,7 +15,7 @@ from collections.abc import Iterable
 from history.pieces import Piece
 from history.stamps import GARBAGE, ZEROS, decode_block
 
-Content = dict[int, frozenset[int]]  # the stamps in each block of a chunk
+Content = dict[int, frozenset[int]]  # for each block of a chunk, the ids (stamps) of the writes that it contains
 NOTHING: frozenset[int] = frozenset()
 
 
@@ -32,7 +34,10 @@ def content_of(piece: Piece) -> Content:
 
 
 def spare_machines(pieces: list[Piece]) -> int:
-    """How many more holders of these pieces of an unchanged chunk can fail, at most. Negative: it is unreadable."""
+    """Returns how many more of the servers that hold these replicas or parts can fail with the chunk still readable.
+
+    `pieces` must belong to one chunk that was never changed. A negative result means that it is unreadable already.
+    """
     forms = collections.defaultdict(set)
     for piece in pieces:
         forms[piece.k or 1].add(piece.server)
@@ -41,15 +46,18 @@ def spare_machines(pieces: list[Piece]) -> int:
 
 class Census:
     def __init__(self) -> None:
-        self.destroyed: set[int] = set()  # stamps
-        # By chunk and stamp: the most copies that were damaged at one time.
+        self.destroyed: set[int] = set()  # the ids (stamps) of the writes whose last good copy a fault has destroyed
+        # For each chunk and write id (stamp): the largest number of replicas in which that write was damaged at one
+        # time.
         self._damaged: dict[int, collections.Counter[int]] = collections.defaultdict(collections.Counter)
-        self.flipped: set[bytes] = set()  # the damaged blocks, by which damaged parity is known
-        self._outdated: set[tuple[str, int, int]] = set()  # path, instance and version of replicas in old images
-        self._coded: dict[tuple[int, int], Content] = {}  # by chunk and version: what the data parts have held
+        self.flipped: set[bytes] = set()  # contents of the blocks that faults have damaged, to recognize damaged parity
+        # The path, instance and version of each outdated replica that a fault has put back from an old disk image.
+        self._outdated: set[tuple[str, int, int]] = set()
+        # By chunk and version: the data of an erasure-coded chunk, as seen undamaged in its data parts.
+        self._coded: dict[tuple[int, int], Content] = {}
 
     def note_fault(self, before: list[Piece], after: list[Piece]) -> set[int]:
-        """Returns the stamps that it has destroyed."""
+        """Compares the replicas and parts before and after a fault. Returns the ids of the writes it has destroyed."""
         left, destroyed = by_chunk(after), set()
         for chunk, pieces in by_chunk(before).items():
             if pieces == left[chunk]:
@@ -65,7 +73,10 @@ class Census:
         return destroyed
 
     def note_deleted_surplus(self, pieces: list[Piece], wanted: int) -> None:
-        """Counts as destroyed what was damaged in `wanted` copies at once, and is whole in none of `pieces`."""
+        """Marks as destroyed the writes that were damaged in `wanted` replicas at once, and are intact in no `pieces`.
+
+        Shoal may have deleted the last good replica as surplus, since it did not know of the damage.
+        """
         chunks = by_chunk(pieces)
         for chunk, damaged in self._damaged.items():
             blocks = (stamps for piece in chunks[chunk] for stamps in content_of(piece).values())
@@ -73,7 +84,7 @@ class Census:
             self.destroyed |= {stamp for stamp, copies in damaged.items() if copies >= wanted} - whole
 
     def _newest(self, pieces: list[Piece]) -> list[Content]:
-        """The contents of the highest version. Its replicas differ while a write is under way."""
+        """Returns the contents of a chunk's newest version: a list, since replicas differ during a write."""
         contents = collections.defaultdict(list)
         for piece in pieces:
             if piece.part:
@@ -82,7 +93,9 @@ class Census:
             elif (piece.path, piece.instance, piece.version) not in self._outdated:
                 contents[piece.version].append(content_of(piece))
         for version, parts in _stripes(pieces).items():
-            if len({part.part for part in parts}) >= parts[0].k or not contents:  # fewer may be leftovers
+            # Fewer than k parts may be leftovers of a conversion, so use them only if there is nothing
+            # else.
+            if len({part.part for part in parts}) >= parts[0].k or not contents:
                 contents[version].append(self._coded[parts[0].chunk, version])
         return contents[max(contents)] if contents else []
 
@@ -102,7 +115,7 @@ class Census:
 
 
 def _stripes(pieces: list[Piece]) -> dict[int, list[Piece]]:
-    """The parts of each version."""
+    """Groups the erasure-coded parts among `pieces` by their chunk version."""
     stripes = collections.defaultdict(list)
     for piece in pieces:
         if piece.part:
@@ -111,6 +124,6 @@ def _stripes(pieces: list[Piece]) -> dict[int, list[Piece]]:
 
 
 def _agree(one: Content, other: Content) -> bool:
-    """Whether they are equal but for damage."""
+    """Returns whether two copies of a chunk contain the same writes, ignoring damaged sectors."""
     blocks = ((one.get(at, NOTHING), other.get(at, NOTHING)) for at in one.keys() | other.keys())
     return one == other or all(first - {GARBAGE} == second - {GARBAGE} for first, second in blocks)

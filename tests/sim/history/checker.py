@@ -1,4 +1,4 @@
-"""Judges what clients read, by the model and by what the faults have destroyed."""
+"""Checks what clients read against a model of the files, allowing for data that the injected faults have destroyed."""
 
 import collections
 import contextlib
@@ -16,7 +16,9 @@ from history.stamps import CELL, CELLS_PER_BLOCK, CELLS_PER_CHUNK, GARBAGE, ZERO
 from mount_model import MountModel
 
 LOG = "/log"  # the file to which all clients append
-SETTLED_AFTER, SURVIVORS_ANSWER_WITHIN = 10, 15  # seconds after a fault has begun or ended, and for a read then
+# In seconds. Once no fault has begun or ended for the first time span, surviving data must be readable within the
+# second.
+SETTLED_AFTER, SURVIVORS_ANSWER_WITHIN = 10, 15
 
 
 class Checker:
@@ -24,12 +26,15 @@ class Checker:
         self.rack, self.model, self.promise = rack, model, promise
         self.census = Census()
         self.accepted_old = False  # the operator has run `shoal scrub --accept-old`
-        self.chunks: dict[File, int] = {}  # as created, of the first files that have only one
+        self.chunks: dict[File, int] = {}  # the original chunk id of each initial file that has only one chunk
         self._harmed_disks = 0
 
     @contextlib.contextmanager
     def harming(self, server: str) -> Iterator[None]:
-        """Surrounds a fault that destroys data on one disk. The block must not wait."""
+        """Wrap a fault that destroys data on `server` in this, to record which writes have lost their last good copy.
+
+        The block must not sleep or wait, since other threads would then run, and could change the disks.
+        """
         with world.time_stopped():
             elsewhere = self.rack.pieces(*(name for name in self.rack.chunkservers if name != server))
             before = self.rack.pieces(server)
@@ -43,19 +48,22 @@ class Checker:
         return bool(self.census.destroyed) or self.model.restored or "power-cut" in self.promise.struck
 
     def expect_copies(self, stamp: int) -> None:
-        """It has just been synced. The disks are searched only if several machines have faults."""
+        """Checks that the write `stamp`, which was just synced, is on two servers (one, if one copy is wanted).
+
+        Skips the check unless at least two machines are down, and also after faults that may destroy or duplicate data.
+        """
         if len(self.promise.disabled(world.now())) < 2 or self.promise.struck & (HARMFUL_KINDS | {"cloned"}):
             return
         holders = {one.server for one in self.rack.pieces() if any(stamp in of for of in content_of(one).values())}
         verdict.expect(len(holders) >= min(2, self.rack.drawn.copies), "too few copies", f"{stamp} is on {holders}")
 
     def read(self, fs: shoal.FileSystem | MountModel, file: File, cells: list[int]) -> None:
-        """Checks the file's name and size, and these cells. Raises OSError if they can't be read."""
+        """Checks the file's name, its size and `cells`, which are 2 KiB units. Raises OSError if they can't be read."""
         changes = file.changes
         with file.observed() as allowed:
             found = _read(fs, file, cells)
         if found[NAME] == {ABSENT} and file.changes != changes and len(allowed[NAME]) > 1:
-            return  # a rename overtook the search
+            return  # the file was renamed while _read tried its possible names, so missing it is no error
         for register, values in found.items():
             if not values <= allowed[register]:
                 self._judge_wrong(file, register, values - allowed[register], allowed[register])
@@ -76,12 +84,13 @@ class Checker:
         verdict.end(f"wrong {what}", f"{where} has {sorted(wrong)} instead of one of {sorted(allowed)}")
 
     def _excused_cells(self, file: File) -> set[int]:
-        """Those that may be unreadable for good."""
-        # Every acknowledged write is on two disks, and a file that nobody writes never needs to give up a copy.
+        """Returns the file's cells (2 KiB units) that the injected faults may have made unreadable for good."""
+        # How many harmed disks the file must survive. Every acknowledged write is on at least two disks, and a file
+        # that nobody writes keeps all its replicas.
         survives = min(self.rack.drawn.copies - 1, 2 if file in self.model.untouched else 1)
         destroyed = file.stamps & self.census.destroyed if self._harmed_disks > survives else set()
         if destroyed:
-            destroyed.add(ZEROS)  # holes go with their chunk
+            destroyed.add(ZEROS)  # a hole is unreadable too if its chunk is lost
         blocks = {cell // CELLS_PER_BLOCK for cell in file.cells if file.values[cell] & destroyed}
         excused = {cell for cell in file.cells if cell // CELLS_PER_BLOCK in blocks}
         if "power-cut" in self.promise.struck:
@@ -90,7 +99,7 @@ class Checker:
         return excused
 
     def read_survivors(self) -> None:
-        """However many machines are away, a file is readable if enough of it is on working disks of the others."""
+        """Checks that, however many machines are down, a file is readable if enough of it is on the working disks."""
         rack, promise, since = self.rack, self.promise, self.promise.last_change
         if not promise.only_outages or world.now() < since + SETTLED_AFTER:
             return
@@ -108,14 +117,17 @@ class Checker:
                     return verdict.expect(changed, "unavailable data", str(error))
 
     def read_unscrubbed(self) -> None:
-        """A read may still fail, but it must not give wrong bytes."""
+        """Reads all files before a scrub has repaired them. A read may still fail, but must not give wrong bytes."""
         with contextlib.suppress(OSError), self.rack.connect("reader", timeout=5) as fs:
             for file in self.model.all_files():
                 with contextlib.suppress(OSError):
                     self.read(fs, file, file.cells)
 
     def read_everything(self, finding: str) -> list[str]:
-        """Reads with a new client. Returns the files that are unreadable in part, and may be."""
+        """Reads all files with a new client. Returns the paths that are partly unreadable, as the faults allow.
+
+        Any other read error ends the history with `finding`.
+        """
         lost = []
         fs = self.rack.connect("reader", timeout=40)
         for file in self.model.all_files():
@@ -148,7 +160,7 @@ class Checker:
             verdict.end(finding, f"in the cells {stamps.runs(rest)}: {again}")
 
     def read_log(self, fs: shoal.FileSystem) -> None:
-        """Each append is there at most once, and a durable one is where its call said."""
+        """Checks the shared log: no append may be there twice, and each synced one must be at its offset."""
         with fs.open(LOG, "rb", buffering=0) as log:
             data = log.readall()
         if self.census.destroyed & self.model.records.keys():
@@ -167,7 +179,7 @@ class Checker:
 
 
 def _read(fs: shoal.FileSystem | MountModel, file: File, cells: list[int]) -> Values:
-    """Cells beyond the end count as zeros."""
+    """Reads the file's name, its size and `cells`. Cells beyond the end of the file are read as zeros."""
     for name in sorted(file.values[NAME] - {ABSENT}):
         with contextlib.suppress(FileNotFoundError), fs.open(file.path(name), "rb", buffering=0) as opened:
             size, odd = divmod(opened.size, CELL)
