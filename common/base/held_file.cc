@@ -5,7 +5,8 @@
 #include <cstdlib>
 #include <filesystem>
 #include <map>
-#include <mutex>
+
+#include "common/base/mutex.h"
 
 namespace shoal {
 namespace {
@@ -13,7 +14,7 @@ namespace {
 constexpr std::string_view kOwnDescriptors = "/proc/self/fd/";
 
 struct HeldFiles {
-  std::mutex mutex;                          // guards what follows
+  Mutex mutex;                               // guards what follows
   std::map<std::string, std::string> names;  // original path -> path through /proc/self/fd
 };
 
@@ -42,7 +43,7 @@ void HoldFile(const std::string& path) {
   const int directory = open(file.parent_path().c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC);
   if (directory < 0) return;
   HeldFiles& held = Held();
-  std::lock_guard lock(held.mutex);
+  const MutexLock lock(held.mutex);
   // The kernel resolves /proc/self/fd/N straight to the open directory, not through its path (symlink(7), "Magic
   // links").
   held.names[path] = std::string(kOwnDescriptors) + std::to_string(directory) + "/" + file.filename().string();
@@ -50,7 +51,7 @@ void HoldFile(const std::string& path) {
 
 std::string HeldPath(const std::string& path) {
   HeldFiles& held = Held();
-  std::lock_guard lock(held.mutex);
+  const MutexLock lock(held.mutex);
   const auto found = held.names.find(path);
   return found == held.names.end() ? path : found->second;
 }

@@ -28,7 +28,7 @@ void Unreached::Note(const std::string& address, const Status& connected) {
   if (!connected && connected.error().code == ErrorCode::kCancelled) return;
   bool is_new = false;
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (connected) {
       why_.erase(address);
       return;
@@ -39,7 +39,7 @@ void Unreached::Note(const std::string& address, const Status& connected) {
 }
 
 void Unreached::Fill(Told* out) const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const auto& [address, why] : why_) {
     pb::Unreachable* one = out->Add();
     one->set_address(address);
@@ -50,12 +50,12 @@ void Unreached::Fill(Told* out) const {
 
 void Unreached::Forget(const Addresses& not_serving) {
   if (not_serving.empty()) return;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const std::string& address : not_serving) why_.erase(address);
 }
 
 std::vector<std::string> Unreached::addresses() const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<std::string> all;
   for (const auto& [address, why] : why_) all.push_back(address);
   return all;

@@ -3,10 +3,10 @@
 
 #include <functional>
 #include <map>
-#include <mutex>
 #include <string>
 #include <vector>
 
+#include "common/base/mutex.h"
 #include "common/base/result.h"
 #include "common/proto/chunk.pb.h"
 
@@ -42,8 +42,8 @@ class Unreached {
 
  private:
   std::function<void()> on_new_;
-  mutable std::mutex mutex_;  // guards what follows
-  std::map<std::string, WhyUnreached> why_;
+  mutable Mutex mutex_;
+  std::map<std::string, WhyUnreached> why_ SHOAL_GUARDED_BY(mutex_);
 };
 
 }  // namespace shoal

@@ -1,18 +1,18 @@
 #include "common/os/detached_call.h"
 
-#include <condition_variable>
 #include <csignal>
-#include <mutex>
 #include <utility>
+
+#include "common/base/mutex.h"
 
 namespace shoal {
 
 struct DetachedCall::Shared {
   std::function<void()> work;
   std::shared_ptr<Shared> self;  // keeps this alive until the new thread takes the reference
-  std::mutex mutex;              // guards `done`
-  std::condition_variable ended;
-  bool done = false;
+  Mutex mutex;
+  CondVar ended;
+  bool done SHOAL_GUARDED_BY(mutex) = false;
 };
 
 DetachedCall::DetachedCall(std::function<void()> work) : shared_(std::make_shared<Shared>()) {
@@ -35,16 +35,18 @@ DetachedCall::~DetachedCall() {
 void* DetachedCall::Run(void* shared) {
   const std::shared_ptr<Shared> call = std::move(static_cast<Shared*>(shared)->self);
   std::exchange(call->work, nullptr)();
-  const std::lock_guard lock(call->mutex);
+  const MutexLock lock(call->mutex);
   call->done = true;
-  call->ended.notify_all();
+  call->ended.NotifyAll();
   return nullptr;
 }
 
 bool DetachedCall::Await(Duration limit) const {
-  std::unique_lock lock(shared_->mutex);
-  return shared_->done ||
-         (limit > Duration{} && shared_->ended.wait_for(lock, limit, [this] { return shared_->done; }));
+  MutexLock lock(shared_->mutex);
+  if (shared_->done || limit <= Duration{}) return shared_->done;
+  const auto deadline = CondVar::After(limit);
+  while (!shared_->done && shared_->ended.WaitUntil(lock, deadline)) continue;
+  return shared_->done;
 }
 
 }  // namespace shoal
