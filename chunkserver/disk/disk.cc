@@ -94,7 +94,7 @@ Status Disk::Prepare(const DirectoryIdentity& identity) {
 void Disk::GiveUp(const Error& why) {
   failed_ = true;
   LogError("{}. The chunkserver goes on with its other data directories", why.message);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   reason_ = why.message;
 }
 
@@ -151,14 +151,14 @@ Result<bool> Disk::RemoveReplica(ChunkId chunk, InstanceId instance) {
 }
 
 Status Disk::AllowPacks() {
-  std::lock_guard lock(identity_mutex_);
+  const MutexLock lock(identity_mutex_);
   TRY(MakeDirectory(files_, path() + "/" + kPacksName));
   identity_.packs = true;
   return WriteIdentity(files_, path(), identity_);  // with the name that was made here
 }
 
 Status Disk::AllowParts() {
-  std::lock_guard lock(identity_mutex_);
+  const MutexLock lock(identity_mutex_);
   if (allows_parts_) return {};
   identity_.parts = true;
   TRY(OfDisk(WriteIdentity(files_, path(), identity_)));
@@ -168,7 +168,7 @@ Status Disk::AllowParts() {
 }
 
 Status Disk::SetIdentity(DirectoryIdentity identity) {
-  std::lock_guard lock(identity_mutex_);
+  const MutexLock lock(identity_mutex_);
   TRY_ASSIGN(identity.packs, files_.Exists(path() + "/" + kPacksName));
   identity.parts = identity_.parts;
   TRY(history_.SetIdentity(identity));  // first: where the two differ, the start believes this copy
@@ -192,7 +192,7 @@ pb::DiskReport Disk::Report() const {
   report.set_stalled_ms(static_cast<uint64_t>(work_->LongestRunning() / 1ms));
   report.set_replicas(replicas());
   report.set_suspects(failed() ? 0 : history_.suspects().waiting());
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   report.set_reason(reason_);
   ReportShortage(&report);
   return report;
@@ -223,7 +223,7 @@ void Disk::Note(const Error& error) {
   if (error.code != ErrorCode::kIo && error.code != ErrorCode::kReadOnly) return;
   if (error.code == ErrorCode::kReadOnly) read_only_ = true;
   {
-    std::lock_guard lock(mutex_);  // so that no report has the failure without its reason
+    const MutexLock lock(mutex_);  // so that no report has the failure without its reason
     if (failed_.exchange(true)) return;
     reason_ = error.message;
   }
@@ -234,7 +234,7 @@ void Disk::Note(const Error& error) {
 Error Disk::JudgeUnreadable(ChunkId chunk, InstanceId instance, Error why) {
   why = DiskError(std::move(why));
   if (why.code != ErrorCode::kIo) return why;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   unreadable_.emplace(chunk, instance);
   if (unreadable_.size() < kUnreadableFiles) why.code = ErrorCode::kCorrupt;
   return why;
@@ -252,42 +252,42 @@ Status Disk::ProbeReads() {
 }
 
 void Disk::NoteReadable() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   unreadable_.clear();
 }
 
 void Disk::AddDirty(std::shared_ptr<Replica> replica) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const Replica* key = replica.get();
   dirty_.emplace(key, Dirty{std::move(replica), std::chrono::steady_clock::now()});
 }
 
 void Disk::RemoveDirty(const Replica& replica) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   dirty_.erase(&replica);
 }
 
 void Disk::SyncedSince(const Replica& replica, SteadyTime began) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   auto it = dirty_.find(&replica);
   if (it != dirty_.end()) it->second.since = began;
 }
 
 void Disk::LoseDirty(const Replica& replica, const Error& why) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   // Of a file that is gone, or another's, the metaserver hears, and others have the writes.
   const bool lost = dirty_.erase(&replica) > 0 && why.code != ErrorCode::kCorrupt && why.code != ErrorCode::kNoReplica;
   if (lost && !sync_error_) sync_error_ = why;
 }
 
 std::optional<Error> Disk::TakeSyncError() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return std::exchange(sync_error_, std::nullopt);
 }
 
 void Disk::AddCleanable(std::shared_ptr<Replica> replica) {
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const auto [place, fresh] = cleanable_at_.try_emplace(replica.get());
     if (!fresh) return;
     place->second = cleanable_.emplace(cleanable_.end(), std::chrono::steady_clock::now(), replica);
@@ -296,7 +296,7 @@ void Disk::AddCleanable(std::shared_ptr<Replica> replica) {
 }
 
 bool Disk::RemoveCleanable(const Replica& replica) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto place = cleanable_at_.extract(&replica);
   if (place) cleanable_.erase(place.mapped());
   return !place.empty();
@@ -304,7 +304,7 @@ bool Disk::RemoveCleanable(const Replica& replica) {
 
 std::vector<std::shared_ptr<Replica>> Disk::Cleanable(Duration idle) const {
   const SteadyTime before = std::chrono::steady_clock::now() - idle;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<std::shared_ptr<Replica>> replicas;
   for (const auto& [since, replica] : cleanable_) {
     if (replicas.size() == kCleanedAtOnce || since > before) break;
@@ -314,7 +314,7 @@ std::vector<std::shared_ptr<Replica>> Disk::Cleanable(Duration idle) const {
 }
 
 std::vector<std::shared_ptr<Replica>> Disk::DirtyReplicas() const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<std::shared_ptr<Replica>> replicas;
   for (const auto& [key, dirty] : dirty_) replicas.push_back(dirty.replica);
   return replicas;
@@ -322,7 +322,7 @@ std::vector<std::shared_ptr<Replica>> Disk::DirtyReplicas() const {
 
 std::vector<std::shared_ptr<Replica>> Disk::DirtySince(Duration age) const {
   const SteadyTime before = std::chrono::steady_clock::now() - age;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<std::shared_ptr<Replica>> replicas;
   for (const auto& [key, dirty] : dirty_) {
     if (dirty.since <= before) replicas.push_back(dirty.replica);

@@ -6,7 +6,6 @@
 #include <list>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
@@ -28,6 +27,7 @@
 #include "chunkserver/replica/layout.h"
 #include "chunkserver/replica/write_intent.h"
 #include "common/base/metrics.h"
+#include "common/base/mutex.h"
 #include "common/base/work_queue.h"
 #include "common/os/files.h"
 #include "common/proto/control.pb.h"
@@ -129,7 +129,7 @@ class Disk {
   // that were closed. kNotSupported where that does nothing: sync the files.
   Status SyncFileSystem() { return lock_ ? lock_->SyncFileSystem() : Fail(ErrorCode::kNotSupported); }
   // Held from before that until its outcome is noted, as only one caller hears of an error. Taken before any other.
-  std::mutex& sweeping() { return sweeping_; }
+  Mutex& sweeping() { return sweeping_; }
   // Asks the file system, also whether it can still be written (blocks; on a disk thread).
   void RefreshSpace();
   pb::DiskReport Report() const;
@@ -185,7 +185,7 @@ class Disk {
   void TryOpening();
   Status MakeDirectories();
   void Reconsider(const FileSystemSpace& space);
-  void ReportShortage(pb::DiskReport* report) const;
+  void ReportShortage(pb::DiskReport* report) const SHOAL_REQUIRES(mutex_);
   void SettleLastWrite(const WriteIntent::Content& left);
   Status ScanFiles(const std::string& cluster, FoundReplicas* found);
   void FindMount();
@@ -209,8 +209,8 @@ class Disk {
   StoragePool pool_;
   bool prepared_ = false;
   std::set<History::Name> settled_;
-  std::mutex sweeping_;
-  std::mutex identity_mutex_;  // held while that file is replaced; guards identity_
+  Mutex sweeping_;
+  Mutex identity_mutex_;  // held while that file is replaced; guards identity_
   DirectoryIdentity identity_;
   std::atomic<bool> allows_parts_{false};
 
@@ -226,19 +226,19 @@ class Disk {
   std::atomic<bool> starved_{false};                    // no file can be opened
   std::atomic<bool> failed_{false}, read_only_{false}, draining_{false};
   std::atomic<bool> tidying_{false}, upkeep_{false};
-  mutable std::mutex mutex_;  // guards what follows
-  std::string reason_;
-  SteadyTime hidden_limit_until_{};
+  mutable Mutex mutex_;
+  std::string reason_ SHOAL_GUARDED_BY(mutex_);
+  SteadyTime hidden_limit_until_ SHOAL_GUARDED_BY(mutex_){};
   // Dirty replicas, and since when. A plain value.
   struct Dirty {
     std::shared_ptr<Replica> replica;
     SteadyTime since;
   };
-  std::unordered_map<const Replica*, Dirty> dirty_;
-  std::optional<Error> sync_error_;
-  std::set<std::pair<ChunkId, InstanceId>> unreadable_;  // since one could be read
-  std::list<std::pair<SteadyTime, std::shared_ptr<Replica>>> cleanable_;
-  std::map<const Replica*, decltype(cleanable_)::iterator> cleanable_at_;
+  std::unordered_map<const Replica*, Dirty> dirty_ SHOAL_GUARDED_BY(mutex_);
+  std::optional<Error> sync_error_ SHOAL_GUARDED_BY(mutex_);
+  std::set<std::pair<ChunkId, InstanceId>> unreadable_ SHOAL_GUARDED_BY(mutex_);  // since one could be read
+  std::list<std::pair<SteadyTime, std::shared_ptr<Replica>>> cleanable_ SHOAL_GUARDED_BY(mutex_);
+  std::map<const Replica*, decltype(cleanable_)::iterator> cleanable_at_ SHOAL_GUARDED_BY(mutex_);
 
   DiskMeter meter_{path()};
   std::unique_ptr<DiskQueue> work_;

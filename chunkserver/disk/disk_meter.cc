@@ -6,7 +6,7 @@
 namespace shoal {
 
 DiskMeter::Time DiskMeter::Begin() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const Time now = Now();
   if (running_++ == 0) busy_since_ = now;
   return now;
@@ -14,7 +14,7 @@ DiskMeter::Time DiskMeter::Begin() {
 
 void DiskMeter::End(Time queued, Time began) {
   constexpr Duration kSlow = 1s, kLoggedEvery = 30s;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const Time now = Now();
   ++totals_.requests;
   totals_.waited += began - queued;
@@ -23,13 +23,13 @@ void DiskMeter::End(Time queued, Time began) {
   if (others == 0) totals_.busy += now - busy_since_;
   if (now - queued < kSlow || now < quiet_until_) return;
   quiet_until_ = now + kLoggedEvery;
-  lock.unlock();
+  lock.Unlock();
   LogInfo("slow request to {}: {} ms in the queue, then {} ms at the disk, beside {} others", path_,
           (began - queued) / 1ms, (now - began) / 1ms, others);
 }
 
 DiskMeter::Totals DiskMeter::totals() const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Totals totals = totals_;
   if (running_ > 0) totals.busy += Now() - busy_since_;
   return totals;

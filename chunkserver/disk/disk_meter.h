@@ -1,9 +1,9 @@
 // DiskMeter: how long requests wait for a disk, and how long they take there.
 #pragma once
 
-#include <mutex>
 #include <string>
 
+#include "common/base/mutex.h"
 #include "common/base/work_queue.h"
 
 namespace shoal {
@@ -27,10 +27,10 @@ class DiskMeter final : public WorkMeter {
 
  private:
   const std::string path_;
-  mutable std::mutex mutex_;  // guards what follows
-  Totals totals_;
-  size_t running_ = 0;
-  Time busy_since_, quiet_until_;
+  mutable Mutex mutex_;
+  Totals totals_ SHOAL_GUARDED_BY(mutex_);
+  size_t running_ SHOAL_GUARDED_BY(mutex_) = 0;
+  Time busy_since_ SHOAL_GUARDED_BY(mutex_), quiet_until_ SHOAL_GUARDED_BY(mutex_);
 };
 
 }  // namespace shoal

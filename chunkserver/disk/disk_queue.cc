@@ -25,18 +25,18 @@ DiskQueue::~DiskQueue() {
 bool DiskQueue::Refuses(const Requester& who, Priority priority) {
   if (!overloaded()) return false;
   if (priority == Priority::kBackground) return true;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return size_ >= 2 * limit_ + depth_ ? scheduler_->HasJobs(who) : scheduler_->HasLongestList(who);
 }
 
 bool DiskQueue::OthersRead(const Requester& who) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return scheduler_->OthersRead(who, Now());
 }
 
 void DiskQueue::Push(DiskJob job) {
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (job.access != Access::kSync) ++size_;
     if (job.background) {
       held_back_.push_back(std::move(job));
@@ -87,7 +87,7 @@ void DiskQueue::StartJobs() {
     const DiskMeter::Time entered = next->entered;
     threads.Add(entered, [this, job = std::move(*next)]() mutable { Run(job); });
   }
-  if (was_kept && !scheduler_->kept_until()) slot_released_.notify_all();
+  if (was_kept && !scheduler_->kept_until()) slot_released_.NotifyAll();
 }
 
 void DiskQueue::Run(DiskJob& job) {
@@ -104,7 +104,7 @@ void DiskQueue::Run(DiskJob& job) {
 // in its own pool next.
 void DiskQueue::Leave(const DiskJob& job) {
   const bool sync = job.access == Access::kSync;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const bool kept = scheduler_->End(job, Now());
   const auto until = scheduler_->kept_until();
   if (!sync) {
@@ -121,9 +121,10 @@ void DiskQueue::Leave(const DiskJob& job) {
     // The scheduler is keeping the disk free for this client's next request. Wait until that request arrives, and start
     // other clients' jobs if it does not come in time.
     if (syncs_.size() > 0) syncs_.Wake();
-    if (!slot_released_.wait_until(lock, *until, [&] { return scheduler_->kept_until() != until; })) StartJobs();
+    while (scheduler_->kept_until() == until && slot_released_.WaitUntil(lock, *until)) continue;
+    if (scheduler_->kept_until() == until) StartJobs();
   }
-  lock.unlock();
+  lock.Unlock();
   if (WorkQueue& others = sync ? threads_ : syncs_; others.size() > 0) others.Wake();
 }
 

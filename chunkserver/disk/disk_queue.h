@@ -7,6 +7,7 @@
 
 #include "chunkserver/disk/disk_job.h"
 #include "chunkserver/disk/disk_meter.h"
+#include "common/base/mutex.h"
 #include "common/base/work_queue.h"
 
 namespace shoal {
@@ -72,22 +73,24 @@ class DiskQueue {
   };
 
   void Push(DiskJob job);
-  void Enter(DiskJob job);
-  void AdmitBackground();
-  void Advance(Line& line);
-  void StartJobs();
+  void Enter(DiskJob job) SHOAL_REQUIRES(mutex_);
+  void AdmitBackground() SHOAL_REQUIRES(mutex_);
+  void Advance(Line& line) SHOAL_REQUIRES(mutex_);
+  void StartJobs() SHOAL_REQUIRES(mutex_);
   void Run(DiskJob& job);
   void Leave(const DiskJob& job);
 
   const size_t limit_, depth_;
   DiskMeter* const meter_;
   std::atomic<size_t> size_{0};
-  std::mutex mutex_;  // guards what follows, and changes of size_
-  std::unordered_map<ChunkId, Line> lines_;
-  std::deque<DiskJob> held_back_;  // background requests that wait because too many others are active
-  size_t background_ = 0;          // number of background requests that have left held_back_ and not ended
-  std::unique_ptr<DiskScheduler> scheduler_;
-  std::condition_variable slot_released_;  // signalled when scheduler_ stops reserving a slot for a client
+  Mutex mutex_;  // guards what follows, and changes of size_
+  std::unordered_map<ChunkId, Line> lines_ SHOAL_GUARDED_BY(mutex_);
+  // Background requests that wait because too many others are active.
+  std::deque<DiskJob> held_back_ SHOAL_GUARDED_BY(mutex_);
+  // Number of background requests that have left held_back_ and not ended.
+  size_t background_ SHOAL_GUARDED_BY(mutex_) = 0;
+  std::unique_ptr<DiskScheduler> scheduler_ SHOAL_GUARDED_BY(mutex_);
+  CondVar slot_released_;  // signalled when scheduler_ stops reserving a slot for a client
   WorkQueue threads_, syncs_;
 };
 

@@ -83,7 +83,7 @@ void Disk::Reconsider(const FileSystemSpace& space) {
   } else if (probed.error().code != ErrorCode::kNoSpace) {
     Note(probed.error());
   } else {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     hidden_limit_until_ = std::chrono::steady_clock::now() + kHiddenLimitRemembered;
   }
 }

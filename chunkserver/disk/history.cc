@@ -68,7 +68,7 @@ bool History::WasReplaced(const FileTimes& times) {
 }
 
 void History::Begin(const ReplicaIndex& all, size_t count, const std::vector<Name>& replaced) {
-  std::lock_guard writing(writing_);
+  const MutexLock writing(writing_);
   const Status listed = header_.listed ? suspects_.Load(files_, directory_, all) : Status();
   if (!listed) Tell(fmt::format("{}: all its replicas are compared with other copies", listed.error().message));
   if (!listed || header_.all_suspect) {
@@ -90,7 +90,7 @@ void History::Begin(const ReplicaIndex& all, size_t count, const std::vector<Nam
 }
 
 Status History::End() {
-  std::lock_guard writing(writing_);
+  const MutexLock writing(writing_);
   if (!file()) return {};
   if (LookAtFile() != Fate::kUntouched || put_back_)
     return Fail(ErrorCode::kCorrupt, path() + " was changed by somebody else");
@@ -101,7 +101,7 @@ Status History::End() {
 }
 
 Status History::SetIdentity(const DirectoryIdentity& identity) {
-  std::lock_guard writing(writing_);
+  const MutexLock writing(writing_);
   HistoryHeader header = header_;
   header.SetIdentity(identity);
   if (file()) return Write(header, false);
@@ -121,18 +121,18 @@ History::Fate History::LookAtFile() {
 }
 
 History::Fate History::Look() {
-  std::lock_guard writing(writing_);
+  const MutexLock writing(writing_);
   return std::exchange(put_back_, false) ? Fate::kPutBack : LookAtFile();
 }
 
 void History::Upkeep(Fate fate) {
-  std::lock_guard writing(writing_);
+  const MutexLock writing(writing_);
   if (!begun_) return;
   if (fate != Fate::kUntouched) {
     if (fate == Fate::kGone) Tell(path() + " was deleted or damaged, and is written again");
     (void)files_.Unlink(path());
     stored_ = false;
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     file_ = nullptr;
   }
   const Result<bool> listed = suspects_.Save(files_, directory_, false);
@@ -146,7 +146,7 @@ Status History::OpenFile() {
   if (!file && file.error().code == ErrorCode::kNotFound) file = files_.Open(path(), Files::Mode::kCreate);
   if (!file) return Fail(std::move(file).error());
   TRY(files_.SyncDirectory(directory_));
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   file_ = std::move(*file);
   return {};
 }
@@ -168,7 +168,7 @@ Status History::Write(HistoryHeader header, bool exact) {
   header_ = header;
   TRY(file()->SyncData());
   stored_ = true;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   disk_ = header.disk;
   mark_ = header.mark;
   started_ns_ = header.started_ns;
@@ -176,32 +176,32 @@ Status History::Write(HistoryHeader header, bool exact) {
 }
 
 std::shared_ptr<DiskFile> History::file() const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return file_;
 }
 
 void History::Witness(WitnessedMarks marks) {
   if (const std::shared_ptr<DiskFile> open = file()) (void)WriteSealed(*open, WitnessedMarks::kOffset, marks);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   witnessed_ = marks;
 }
 
 WitnessedMarks History::witnessed() const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return witnessed_;
 }
 
 void History::Tell(std::string finding) {
   constexpr size_t kMaxFindings = 16;
   LogWarning("{}", finding);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (findings_.size() < kMaxFindings) findings_.push_back(std::move(finding));
   else findings_.back() = path() + ": more was found; see the log of the chunkserver";
   if (on_news_) on_news_();
 }
 
 std::vector<std::string> History::TakeFindings() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return std::exchange(findings_, {});
 }
 

@@ -4,7 +4,6 @@
 
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
@@ -12,6 +11,7 @@
 
 #include "chunkserver/disk/suspects.h"
 #include "chunkserver/replica/history_file.h"
+#include "common/base/mutex.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal {
@@ -110,8 +110,8 @@ class History {
   std::string path() const { return directory_ + "/" + kHistoryName; }
   bool IsAsAtStop();
   Status OpenFile();
-  Fate LookAtFile();
-  Status Write(HistoryHeader header, bool exact);
+  Fate LookAtFile() SHOAL_REQUIRES(writing_);
+  Status Write(HistoryHeader header, bool exact) SHOAL_REQUIRES(writing_);
   void Note(const Name& name, LastWrite write);
   std::shared_ptr<DiskFile> file() const;
 
@@ -123,28 +123,31 @@ class History {
   bool judge_times_ = false;
   std::optional<bool> as_at_stop_;
 
-  std::mutex writing_;  // held while the header is read or written; guards what follows; taken before mutex_
+  Mutex writing_;  // held while the header is read or written; guards what follows; taken before mutex_
   HistoryHeader header_;
-  bool begun_ = false;
-  bool stored_ = false;    // header_ has been written to DIR/history
-  bool put_back_ = false;  // another program has replaced DIR/history, and Look has not reported that yet
+  bool begun_ SHOAL_GUARDED_BY(writing_) = false;
+  bool stored_ SHOAL_GUARDED_BY(writing_) = false;  // header_ has been written to DIR/history
+  // Another program has replaced DIR/history, and Look has not reported that yet.
+  bool put_back_ SHOAL_GUARDED_BY(writing_) = false;
 
   // Held while an entry of last_writes_ changes, since several chunks map to the same entry. Taken before mutex_.
-  std::mutex noting_;
+  Mutex noting_;
 
-  mutable std::mutex mutex_;  // guards what follows
-  std::shared_ptr<DiskFile> file_;
+  mutable Mutex mutex_;  // guards what follows
+  std::shared_ptr<DiskFile> file_ SHOAL_GUARDED_BY(mutex_);
   std::vector<LastWrite> last_writes_;
   WitnessedMarks witnessed_;
   uint64_t disk_ = 0, mark_ = 0;  // the directory's id and write progress counter, as stored durably
   int64_t started_ns_ = 0;        // when the server process began to use the directory, as stored durably
   // Recently written chunks, which are reported to the metaserver. When Advance begins to raise the write progress
   // counter, touched_ moves to touched_before_, which is cleared once the new value is durable.
-  std::set<uint64_t> touched_, touched_before_;
-  bool written_ = false, resumed_ = false, advancing_ = false;
-  SteadyTime last_write_, last_advance_, last_resumed_;
-  std::function<void()> on_news_;
-  std::vector<std::string> findings_;
+  std::set<uint64_t> touched_ SHOAL_GUARDED_BY(mutex_), touched_before_ SHOAL_GUARDED_BY(mutex_);
+  bool written_ SHOAL_GUARDED_BY(mutex_) = false, resumed_ SHOAL_GUARDED_BY(mutex_) = false,
+                advancing_ SHOAL_GUARDED_BY(mutex_) = false;
+  SteadyTime last_write_ SHOAL_GUARDED_BY(mutex_), last_advance_ SHOAL_GUARDED_BY(mutex_),
+      last_resumed_ SHOAL_GUARDED_BY(mutex_);
+  std::function<void()> on_news_ SHOAL_GUARDED_BY(mutex_);
+  std::vector<std::string> findings_ SHOAL_GUARDED_BY(mutex_);
 };
 
 }  // namespace shoal

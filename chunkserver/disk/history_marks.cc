@@ -24,17 +24,17 @@ uint64_t KeyOfReplica(const History::Name& name, ChunkVersion version) {
 }  // namespace
 
 void History::Touch(ChunkId chunk) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (touched_.size() < kMaxTouched && touched_.insert(chunk.value).second && on_news_) on_news_();
 }
 
 void History::Untouch(ChunkId chunk) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (touched_.erase(chunk.value) > 0 && on_news_) on_news_();
 }
 
 void History::WillWrite(const Name& name, ChunkVersion version) {
-  std::lock_guard noting(noting_);
+  const MutexLock noting(noting_);
   std::optional<LastWrite> last = LastWriteOf(name, version);
   if (!last || last->seal == 0) return;
   last->seal = 0;
@@ -45,10 +45,10 @@ void History::WillWrite(const Name& name, ChunkVersion version) {
 void History::Wrote(const Name& name, ChunkVersion version, LastWrite write) {
   write.replica = KeyOfReplica(name, version);
   write.Seal();
-  std::lock_guard noting(noting_);
+  const MutexLock noting(noting_);
   Note(name, write);
   const SteadyTime now = Now();
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const bool resumed = now - last_write_ >= kWritePause && now - last_resumed_ >= kResumedEvery;
   last_write_ = now;
   if (resumed) last_resumed_ = now;
@@ -58,22 +58,22 @@ void History::Wrote(const Name& name, ChunkVersion version, LastWrite write) {
 
 void History::Note(const Name& name, LastWrite write) {
   const size_t place = name.first.value % LastWrite::kPlaces;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   last_writes_[place] = write;
   const std::shared_ptr<DiskFile> open = file_;
-  lock.unlock();
+  lock.Unlock();
   // Ignore write errors: a missing record is never evidence that a replica is outdated.
   if (open) (void)open->Write(LastWrite::kOffset + place * sizeof write, RawBytes(write));
 }
 
 std::optional<LastWrite> History::LastWriteOf(const Name& name, ChunkVersion version) const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const LastWrite& write = last_writes_[name.first.value % LastWrite::kPlaces];
   return write.replica == KeyOfReplica(name, version) && write.Valid() ? std::optional(write) : std::nullopt;
 }
 
 bool History::BeginAdvance(Duration interval) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const bool due = resumed_ || touched_.size() >= kMaxTouched || Now() - last_advance_ >= interval;
   if (!written_ || !due || advancing_) return false;
   advancing_ = true;
@@ -81,9 +81,9 @@ bool History::BeginAdvance(Duration interval) {
 }
 
 Status History::Advance(uint64_t above) {
-  std::lock_guard writing(writing_);
+  const MutexLock writing(writing_);
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     written_ = resumed_ = false;
     last_advance_ = Now();
     touched_before_.merge(std::exchange(touched_, {}));  // it still holds the chunks of an advance that failed
@@ -91,7 +91,7 @@ Status History::Advance(uint64_t above) {
   HistoryHeader header = header_;
   header.mark = std::max(header.mark, above) + 1;
   Status written = begun_ ? Write(header, false) : Fail(ErrorCode::kIo, directory_ + " is not in use");
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   advancing_ = false;
   if (written) touched_before_.clear();
   if (on_news_) on_news_();
@@ -99,19 +99,19 @@ Status History::Advance(uint64_t above) {
 }
 
 History::Position History::position() const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Position position{disk_, mark_, touched_, started_ns_};
   position.touched.insert(touched_before_.begin(), touched_before_.end());
   return position;
 }
 
 bool History::written() const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return written_;
 }
 
 void History::OnNews(std::function<void()> callback) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   on_news_ = std::move(callback);
 }
 

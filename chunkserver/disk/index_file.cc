@@ -97,14 +97,14 @@ std::optional<IndexRecord> IndexFile::RecordOf(const FileTimes& times, ReplicaFi
 
 void IndexFile::Learn(const FileTimes& times, ReplicaFile& file) {
   const std::optional<IndexRecord> record = RecordOf(times, file);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (record) learnt_.push_back(*record);
 }
 
 bool IndexFile::BeginIfDue() {
   const uint64_t changes = changes_;
   const Duration wait = changes * kFewChanges >= disk_.replicas() ? kSaveSoon : kSaveAnyway;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const bool due = changes > 0 && (!learnt_.empty() || std::chrono::steady_clock::now() - saved_at_ >= wait);
   return due && !std::exchange(saving_, true);
 }
@@ -138,9 +138,9 @@ bool IndexFile::Step(const std::string& cluster) {
   if (!pass_) {
     changes_ = 0;
     pass_.emplace(Pass{Read(cluster), {}, {}, ReplicaIndex::Cursor(disk_.index())});
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     pass_->learnt.swap(learnt_);
-    lock.unlock();
+    lock.Unlock();
     std::ranges::sort(pass_->learnt, {}, &IndexRecord::name);
   }
   ReplicaIndex::Cursor& cursor = pass_->cursor;
@@ -150,7 +150,7 @@ bool IndexFile::Step(const std::string& cluster) {
   }
   if (!disk_.failed() && pass_->saved != pass_->stored) Write(pass_->saved, cluster);
   pass_.reset();
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   saving_ = false;
   saved_at_ = std::chrono::steady_clock::now();
   return false;

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <atomic>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <utility>
@@ -11,6 +10,7 @@
 #include "chunkserver/disk/replica_index.h"
 #include "chunkserver/replica/replica_file.h"
 #include "common/base/clock.h"
+#include "common/base/mutex.h"
 #include "common/rpc/rpc.h"
 
 namespace shoal {
@@ -86,10 +86,10 @@ class IndexFile {
   std::atomic<uint64_t> changes_{0};
   std::optional<SteadyTime> stop_by_;  // deadline for reading headers; set only by SaveAtStop
   std::optional<Pass> pass_;
-  std::mutex mutex_;  // guards what follows
-  Records learnt_;    // records added by Learn for the next save; not sorted
-  bool saving_ = false;
-  SteadyTime saved_at_ = std::chrono::steady_clock::now();
+  Mutex mutex_;
+  Records learnt_ SHOAL_GUARDED_BY(mutex_);  // records added by Learn for the next save; not sorted
+  bool saving_ SHOAL_GUARDED_BY(mutex_) = false;
+  SteadyTime saved_at_ SHOAL_GUARDED_BY(mutex_) = std::chrono::steady_clock::now();
 };
 
 }  // namespace shoal

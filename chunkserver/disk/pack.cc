@@ -37,7 +37,7 @@ Result<std::shared_ptr<DiskFile>> Pack::Create() {
   }
   file_number_ = file->Number();
   growing_ = true;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   open_ = file;
   return file;
 }
@@ -54,7 +54,7 @@ void Pack::ReadSlots(DiskFile& file, uint32_t first_page, std::span<Slot> into) 
 Status Pack::Load(FunctionRef<void(uint16_t, const Slot&)> in_use) {
   TRY_ASSIGN(const std::shared_ptr<DiskFile> file, Open());
   TRY_ASSIGN(const uint64_t allocated, file->AllocatedBytes());
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<Slot> slots(size_t{kSlotPagesAtOnce} * kSlotsPerPage);
   Pages used;
   size_t damaged = 0;
@@ -104,7 +104,7 @@ Result<std::unique_ptr<DiskFile>> Pack::OpenAnew() {
 }
 
 Result<std::shared_ptr<DiskFile>> Pack::Open() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (std::shared_ptr<DiskFile> open = open_.lock()) return open;
   TRY_ASSIGN(std::shared_ptr<DiskFile> file, OpenAnew());
   open_ = file;
@@ -119,7 +119,7 @@ Status Pack::CheckName() {
 }
 
 std::optional<PackPlace> Pack::Allocate(uint32_t blocks) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (next_slot_ == kSlotsPerPack || next_page_ + blocks > kPackPages) growing_ = false;
   if (!growing_) return std::nullopt;
   const PackPlace place{static_cast<uint16_t>(next_slot_++), static_cast<uint16_t>(next_page_),
@@ -136,7 +136,7 @@ Result<Slot> Pack::ReadSlot(DiskFile& file, uint32_t index, bool from_disk) {
   // again under the lock.
   Result<Slot> slot = ReadSlotOnce(file, index, from_disk);
   if (slot || slot.error().code != ErrorCode::kCorrupt) return slot;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return ReadSlotOnce(file, index, from_disk);
 }
 
@@ -152,7 +152,7 @@ Result<Slot> Pack::ReadSlotOnce(DiskFile& file, uint32_t index, bool from_disk) 
 
 Status Pack::WriteSlot(DiskFile& file, uint32_t index, Slot slot) {
   slot.Seal(number_, index);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!IsLive(index)) return Fail(ErrorCode::kNoReplica, "the replica was deleted");
   return file.Write(uint64_t{index} * kSlotBytes, BytesOfSlots({&slot, 1}));
 }
@@ -161,7 +161,7 @@ Status Pack::Erase(const PackPlace& place) {
   Result<std::shared_ptr<DiskFile>> file = Open();
   const bool gone = !file && IsGone(file.error());
   if (!file && !gone) return Fail(std::move(file).error());
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!gone) {
     Slot blank;
     TRY((*file)->Write(uint64_t{place.slot} * kSlotBytes, BytesOfSlots({&blank, 1})));
@@ -178,7 +178,7 @@ Status Pack::Erase(const PackPlace& place) {
 
 Status Pack::Sync(DiskFile& file, uint64_t change) {
   if (synced_ >= change) return {};
-  std::lock_guard lock(sync_mutex_);
+  const MutexLock lock(sync_mutex_);
   if (synced_ >= change) return {};
   if (sync_error_) return Fail(*sync_error_);
   const uint64_t covered = changes_;
@@ -195,9 +195,9 @@ Status Pack::Sync(DiskFile& file, uint64_t change) {
 }
 
 Status Pack::SyncErased() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const uint64_t erased = last_erased_;
-  lock.unlock();
+  lock.Unlock();
   if (synced_ >= erased) return {};
   Result<std::shared_ptr<DiskFile>> file = Open();
   if (!file) return IsGone(file.error()) ? Status() : Fail(std::move(file).error());
@@ -207,9 +207,9 @@ Status Pack::SyncErased() {
 // Syncs the erased slots before punching out their blocks. Otherwise a power cut could bring a replica back without its
 // data.
 Result<bool> Pack::Clean(size_t* holes) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const Pages due = garbage_;
-  lock.unlock();
+  lock.Unlock();
   if (due.none()) return true;
   TRY(SyncErased());
   TRY_ASSIGN(const std::shared_ptr<DiskFile> file, Open());
@@ -217,24 +217,26 @@ Result<bool> Pack::Clean(size_t* holes) {
   for (uint32_t page = 0; page<kPackPages&& * holes> 0; ++page) {
     if (!due[page]) continue;
     // Recheck and punch under the lock. A page of the slot table that was empty may have received a new slot meanwhile.
-    std::lock_guard punching(mutex_);
+    const MutexLock punching(mutex_);
     const uint32_t first = page;
     while (page < kPackPages && due[page] && garbage_[page]) ++page;
     if (page == first) continue;
     --*holes;
     // Widen the hole to file system block boundaries, but not over the pages of other erased replicas. Their erasure
     // may not be synced yet, so a power cut could bring them back.
-    const auto [from, to] = pages_.Widen(first, page, [this](uint32_t other) { return !damaged_ && !garbage_[other]; });
+    const auto [from, to] = pages_.Widen(first, page, [damaged = damaged_, garbage = &garbage_](uint32_t other) {
+      return !damaged && !(*garbage)[other];
+    });
     Status punched = file->PunchHole(uint64_t{from} * kBlockSize, uint64_t{to - from} * kBlockSize);
     if (!punched && punched.error().code != ErrorCode::kNotSupported) return Fail(std::move(punched).error());
     for (uint32_t done = first; done < page; ++done) garbage_.reset(done);
   }
-  lock.lock();
+  lock.Lock();
   return garbage_.none();
 }
 
 bool Pack::IsSpent() const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return !growing_ && !damaged_ && std::ranges::all_of(live_, [](const auto& bits) { return bits == 0; });
 }
 

@@ -5,13 +5,13 @@
 #include <atomic>
 #include <bitset>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "chunkserver/disk/pack_pages.h"
 #include "common/base/function_ref.h"
+#include "common/base/mutex.h"
 #include "common/os/files.h"
 
 namespace shoal {
@@ -97,17 +97,18 @@ class Pack {
   std::atomic<uint64_t> changes_{1};
   std::atomic<bool> growing_{false};  // whether the pack still accepts new replicas
 
-  mutable std::mutex mutex_;  // guards what follows, and writes to the slots
-  std::weak_ptr<DiskFile> open_;
-  uint32_t next_slot_ = 0, next_page_ = kSlotPages;
-  bool damaged_ = false;  // a slot was unreadable, so pages that seem unused may belong to a replica
-  PackPages pages_;
-  Pages garbage_;             // unused pages whose disk space Clean has yet to free
-  uint64_t last_erased_ = 0;  // the value of changes_ after the latest erasure of a slot
+  mutable Mutex mutex_;  // guards what follows, and writes to the slots
+  std::weak_ptr<DiskFile> open_ SHOAL_GUARDED_BY(mutex_);
+  uint32_t next_slot_ SHOAL_GUARDED_BY(mutex_) = 0, next_page_ SHOAL_GUARDED_BY(mutex_) = kSlotPages;
+  // A slot was unreadable, so pages that seem unused may belong to a replica.
+  bool damaged_ SHOAL_GUARDED_BY(mutex_) = false;
+  PackPages pages_ SHOAL_GUARDED_BY(mutex_);
+  Pages garbage_ SHOAL_GUARDED_BY(mutex_);             // unused pages whose disk space Clean has yet to free
+  uint64_t last_erased_ SHOAL_GUARDED_BY(mutex_) = 0;  // the value of changes_ after the latest erasure of a slot
 
-  std::mutex sync_mutex_;  // guards what follows
+  Mutex sync_mutex_;  // guards what follows
   std::atomic<uint64_t> synced_{0};
-  std::optional<Error> sync_error_;
+  std::optional<Error> sync_error_ SHOAL_GUARDED_BY(sync_mutex_);
 };
 
 }  // namespace shoal

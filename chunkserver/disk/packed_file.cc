@@ -41,14 +41,14 @@ Result<size_t> PackedFile::ReadPacked(Reader read, uint64_t offset, std::span<ui
 
 Result<size_t> PackedFile::Read(uint64_t offset, std::span<uint8_t> into) {
   if (DiskFile* own = own_) return own->Read(offset, into);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return ReadPacked(&DiskFile::Read, offset, into);
 }
 
 Result<size_t> PackedFile::ReadCached(uint64_t offset, std::span<uint8_t> into) {
   if (DiskFile* own = own_) return own->ReadCached(offset, into);
-  std::unique_lock lock(mutex_, std::try_to_lock);
-  if (!lock.owns_lock()) return Fail(ErrorCode::kWouldBlock);
+  if (!mutex_.TryLock()) return Fail(ErrorCode::kWouldBlock);
+  const MutexLock lock(mutex_, std::adopt_lock);
   return ReadPacked(&DiskFile::ReadCached, offset, into);
 }
 
@@ -57,7 +57,7 @@ Result<size_t> PackedFile::ReadCached(uint64_t offset, std::span<uint8_t> into) 
 // finds it damaged. Rewriting that page restores the slot.
 Result<size_t> PackedFile::ReadDisk(uint64_t offset, std::span<uint8_t> into) {
   if (DiskFile* own = own_) return own->ReadDisk(offset, into);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   TRY_ASSIGN(const size_t n, ReadPacked(&DiskFile::ReadDisk, offset, into));
   if (offset != 0 || own_file_) return n;
   Result<Slot> stored = pack_->ReadSlot(*shared_, index_, true);
@@ -88,7 +88,7 @@ Result<uint64_t> PackedFile::Size() {
 }
 
 Result<uint64_t> PackedFile::AllocatedBytes() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return own_file_ ? own_file_->AllocatedBytes() : kSlotBytes + uint64_t{slot_.WrittenBlocks()} * kBlockSize;
 }
 
@@ -124,7 +124,7 @@ Result<bool> PackedFile::WritePacked(uint64_t offset, std::span<const uint8_t> b
 }
 
 Status PackedFile::Write(uint64_t offset, std::span<const uint8_t> bytes) {
-  if (std::lock_guard lock(mutex_); !own_file_) {
+  if (const MutexLock lock(mutex_); !own_file_) {
     TRY_ASSIGN(const bool written, WritePacked(offset, bytes));
     if (written) return {};
     TRY(Unpack());
@@ -145,10 +145,10 @@ void PackedFile::StartWriteBack(uint64_t offset, uint64_t length) {
 }
 
 Status PackedFile::SyncData() {
-  if (std::unique_lock lock(mutex_); !own_file_) {
+  if (MutexLock lock(mutex_); !own_file_) {
     const std::shared_ptr<DiskFile> shared = shared_;
     const uint64_t change = last_change_;
-    lock.unlock();
+    lock.Unlock();
     return pack_->Sync(*shared, change);
   }
   TRY_ASSIGN(DiskFile* const own, Own());
@@ -170,14 +170,14 @@ Status PackedFile::Truncate(uint64_t size) {
 // old bytes back.
 Status PackedFile::PunchHole(uint64_t offset, uint64_t length) {
   CHECK(offset >= kDataOffset);
-  if (std::unique_lock lock(mutex_); !own_file_) {
+  if (MutexLock lock(mutex_); !own_file_) {
     const uint64_t inside = Inside(offset, length);
     if (inside == 0) return {};
     Status punched = shared_->PunchHole(InPack(offset), inside);
     if (!punched && (punched.error().code == ErrorCode::kNotSupported || punched.error().code == ErrorCode::kNoSpace))
       punched = shared_->Write(InPack(offset), std::vector<uint8_t>(inside));
     last_change_ = pack_->Changed();
-    lock.unlock();
+    lock.Unlock();
     return punched ? SyncData() : punched;
   }
   TRY_ASSIGN(DiskFile* const own, Own());

@@ -4,10 +4,10 @@
 
 #include <atomic>
 #include <memory>
-#include <mutex>
 
 #include "chunkserver/disk/pack.h"
 #include "chunkserver/replica/slot_file.h"
+#include "common/base/mutex.h"
 
 namespace shoal {
 
@@ -51,16 +51,18 @@ class PackedFile : public SlotFile {
 
  private:
   using Reader = Result<size_t> (DiskFile::*)(uint64_t, std::span<uint8_t>);
-  Result<size_t> ReadPacked(Reader read, uint64_t offset, std::span<uint8_t> into);
+  Result<size_t> ReadPacked(Reader read, uint64_t offset, std::span<uint8_t> into) SHOAL_REQUIRES(mutex_);
   // Returns how many of the `length` bytes at `offset` in the replica's file lie within the data blocks that are
   // reserved for it in the shared file (the pack).
-  uint64_t Inside(uint64_t offset, uint64_t length) const;
+  uint64_t Inside(uint64_t offset, uint64_t length) const SHOAL_REQUIRES(mutex_);
   // Converts an offset in the data area of the replica's file to an offset in the shared file (the pack).
-  uint64_t InPack(uint64_t offset) const { return uint64_t{slot_.first_page} * kBlockSize + offset - kDataOffset; }
-  Result<bool> WritePacked(uint64_t offset, std::span<const uint8_t> bytes);
+  uint64_t InPack(uint64_t offset) const SHOAL_REQUIRES(mutex_) {
+    return uint64_t{slot_.first_page} * kBlockSize + offset - kDataOffset;
+  }
+  Result<bool> WritePacked(uint64_t offset, std::span<const uint8_t> bytes) SHOAL_REQUIRES(mutex_);
   Status CheckLive() const;
-  Status Unpack();
-  Status CopyTo(DiskFile& file);
+  Status Unpack() SHOAL_REQUIRES(mutex_);
+  Status CopyTo(DiskFile& file) SHOAL_REQUIRES(mutex_);
   Result<DiskFile*> Own();
 
   Disk& disk_;
@@ -68,12 +70,12 @@ class PackedFile : public SlotFile {
   const uint32_t index_;
   std::atomic<DiskFile*> own_{nullptr};  // points to own_file_ once the replica has its own file; null before
   std::atomic<bool> released_{false};    // whether Packs::Release has freed the replica's slot
-  std::mutex mutex_;                     // guards the fields below
-  std::shared_ptr<DiskFile> shared_;     // the pack's file; null once the replica is unpacked
-  std::unique_ptr<DiskFile> own_file_;
+  Mutex mutex_;                          // guards the fields below
+  std::shared_ptr<DiskFile> shared_ SHOAL_GUARDED_BY(mutex_);  // the pack's file; null once the replica is unpacked
+  std::unique_ptr<DiskFile> own_file_ SHOAL_GUARDED_BY(mutex_);
   Slot slot_;
   // The pack's change counter after this replica's last write. SyncData syncs the pack up to that change.
-  uint64_t last_change_;
+  uint64_t last_change_ SHOAL_GUARDED_BY(mutex_);
 };
 
 }  // namespace shoal

@@ -54,9 +54,9 @@ Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, const std::string& clus
   const bool foreign = disk_.history().WasReplaced(disk_.files().Times(pack->path()).value_or(FileTimes()));
   std::vector<Summary> slots;
   TRY(pack->Load([&](uint16_t index, const Slot& slot) { slots.push_back(Summarize(index, slot, cluster)); }));
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   packs_.emplace(pack->number(), pack);
-  lock.unlock();
+  lock.Unlock();
   for (const Summary& slot : slots) {
     const Name& name = slot.name;
     const Entry entry{pack, slot.place};
@@ -80,7 +80,7 @@ Status Packs::LoadOne(const std::shared_ptr<Pack>& pack, const std::string& clus
     if (foreign) found->replaced.push_back(name);
     Place(name, *pack, entry.place);
   }
-  lock.lock();
+  lock.Lock();
   watched_.push_back(pack);
   ++untidy_[pack];
   return {};
@@ -123,7 +123,7 @@ void Packs::Place(const Name& name, const Pack& pack, const PackPlace& place) {
 std::optional<Packs::Entry> Packs::Find(const Name& name) const {
   const std::optional<IndexEntry> entry = disk_.index().Find(name);
   if (!entry || !entry->packed) return std::nullopt;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto pack = packs_.find(entry->file);  // may be missing: the pack's last replica was just removed
   return pack == packs_.end() ? std::nullopt : std::optional(Entry{pack->second, entry->place, entry->released});
 }
@@ -139,7 +139,7 @@ Result<std::unique_ptr<DiskFile>> Packs::Open(const Name& name) {
   TRY_ASSIGN(std::shared_ptr<DiskFile> file, entry->pack->Open());
   TRY_ASSIGN(const Slot slot, entry->pack->ReadSlot(*file, entry->place.slot, false));
   auto opened = std::make_unique<PackedFile>(disk_, entry->pack, file, entry->place.slot, slot);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   last_opened_.swap(file);
   return opened;
 }
@@ -161,7 +161,7 @@ Status Packs::BeginPack() {
   TRY(disk_.files().SyncDirectory(directory()));
   newest_file_ = std::move(file);
   newest_.swap(pack);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   packs_.emplace(number, newest_);
   watched_.push_back(newest_);
   if (pack) ++untidy_[pack];  // the previous pack may be empty already, so let Clean check it
@@ -170,7 +170,7 @@ Status Packs::BeginPack() {
 
 Result<std::unique_ptr<DiskFile>> Packs::Create(const Name& name, uint32_t blocks) {
   CHECK(blocks > 0 && blocks <= kMaxPackedBlocks);
-  std::lock_guard creating(newest_mutex_);
+  const MutexLock creating(newest_mutex_);
   if (Find(name)) return Fail(ErrorCode::kExists, "the replica is in a pack already");
   std::optional<PackPlace> place = newest_ ? newest_->Allocate(blocks) : std::nullopt;
   if (!place) {
@@ -194,7 +194,7 @@ Status Packs::Release(const Name& name) {
 
 Status Packs::Erase(const Entry& entry) {
   TRY(OfDisk(entry.pack->Erase(entry.place)));
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   ++untidy_[entry.pack];
   return {};
 }
@@ -211,14 +211,14 @@ Result<bool> Packs::Remove(const Name& name) {
 }
 
 Status Packs::SyncRemoved() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto untidy = untidy_;
-  lock.unlock();
+  lock.Unlock();
   Status all;
   for (const auto& [pack, times] : untidy) {
     Status synced = OfDisk(pack->SyncErased());
     if (synced) continue;
-    std::lock_guard failed(mutex_);
+    const MutexLock failed(mutex_);
     if (!IsScarcity(synced.error().code)) untidy_.erase(pack);
     all = std::move(synced);
   }
@@ -227,21 +227,21 @@ Status Packs::SyncRemoved() {
 
 std::vector<Packs::Name> Packs::FindLost() {
   std::set<uint64_t> gone;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   for (size_t left = std::min(watched_.size(), kWatchedAtOnce); left > 0; --left) {
     const std::shared_ptr<Pack> pack = watched_.front().lock();
     watched_.pop_front();
     if (!pack) continue;
-    lock.unlock();
+    lock.Unlock();
     const Status named = pack->CheckName();
-    lock.lock();
+    lock.Lock();
     if (named || !Pack::IsGone(named.error())) {
       watched_.push_back(pack);
       continue;
     }
     gone.insert(pack->number());
   }
-  lock.unlock();
+  lock.Unlock();
   std::vector<Name> lost;
   if (gone.empty()) return lost;
   for (ReplicaIndex::Cursor cursor(disk_.index()); const IndexEntry* entry = cursor.entry(); cursor.Next()) {
@@ -252,7 +252,7 @@ std::vector<Packs::Name> Packs::FindLost() {
 
 std::vector<uint64_t> Packs::Numbers() const {
   std::vector<uint64_t> numbers;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const auto& [number, pack] : packs_) numbers.push_back(number);
   return numbers;
 }
@@ -260,11 +260,11 @@ std::vector<uint64_t> Packs::Numbers() const {
 // Reads the list of the pack's replicas from the pack file. Only if that fails, scans the disk's whole index, which
 // can't be searched by pack.
 Pack::Members Packs::MembersOf(uint64_t number) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto found = packs_.find(number);
   if (found == packs_.end()) return {};
   const std::shared_ptr<Pack> pack = found->second;
-  lock.unlock();
+  lock.Unlock();
   if (Result<Pack::Members> members = pack->ReadMembers()) return std::move(*members);
   Pack::Members members;
   for (ReplicaIndex::Cursor cursor(disk_.index()); const IndexEntry* entry = cursor.entry(); cursor.Next()) {
@@ -284,15 +284,15 @@ Result<bool> Packs::CleanOne(Pack& pack, size_t* holes) {
 }
 
 void Packs::Clean() {
-  std::unique_lock creating(newest_mutex_);
+  MutexLock creating(newest_mutex_);
   const std::shared_ptr<Pack> newest = newest_;
-  creating.unlock();
+  creating.Unlock();
   // Stop filling the current pack if its file was deleted: replicas put there would vanish when this process exits.
   if (newest) (void)newest->CheckName();
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto untidy = untidy_;
   const std::shared_ptr<DiskFile> closing = std::move(last_opened_);
-  lock.unlock();
+  lock.Unlock();
   size_t holes = kHolesAtOnce;
   for (const auto& [pack, times] : untidy) {
     if (holes == 0) return;
@@ -303,7 +303,7 @@ void Packs::Clean() {
       disk_.Note(done.error());
     }
     const bool spent = pack->IsSpent();
-    std::lock_guard cleaned(mutex_);
+    const MutexLock cleaned(mutex_);
     if (spent) packs_.erase(pack->number());
     if (const auto now = untidy_.find(pack); now != untidy_.end() && now->second == times) untidy_.erase(now);
   }

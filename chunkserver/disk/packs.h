@@ -4,7 +4,6 @@
 #include <deque>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
@@ -13,6 +12,7 @@
 
 #include "chunkserver/disk/pack.h"
 #include "chunkserver/disk/replica_index.h"
+#include "common/base/mutex.h"
 
 namespace shoal {
 
@@ -86,20 +86,22 @@ class Packs {
   Summary Summarize(uint16_t index, const Slot& slot, const std::string& cluster) const;
   void Enlist(const Summary& slot, FoundReplicas* found);
   Status Erase(const Entry& entry);
-  Status BeginPack();
+  Status BeginPack() SHOAL_REQUIRES(newest_mutex_);
   Result<bool> CleanOne(Pack& pack, size_t* holes);
 
   Disk& disk_;
-  std::mutex newest_mutex_;  // guards the next two fields; taken before any other lock
-  std::shared_ptr<Pack> newest_;
-  std::shared_ptr<DiskFile> newest_file_;
-  mutable std::mutex mutex_;                         // guards what follows
-  std::map<uint64_t, std::shared_ptr<Pack>> packs_;  // by number
+  Mutex newest_mutex_;  // guards the next two fields; taken before any other lock
+  std::shared_ptr<Pack> newest_ SHOAL_GUARDED_BY(newest_mutex_);
+  std::shared_ptr<DiskFile> newest_file_ SHOAL_GUARDED_BY(newest_mutex_);
+  mutable Mutex mutex_;
+  std::map<uint64_t, std::shared_ptr<Pack>> packs_ SHOAL_GUARDED_BY(mutex_);  // by number
   // Packs with space to free, each with a counter that rises with each erasure. Clean removes a pack from this map only
   // if the counter has not changed while it ran.
-  std::map<std::shared_ptr<Pack>, uint64_t> untidy_;
-  std::deque<std::weak_ptr<Pack>> watched_;  // the packs that FindLost checks in turn for a deleted or replaced file
-  std::shared_ptr<DiskFile> last_opened_;    // keeps the last used pack open, since the next Open is likely to need it
+  std::map<std::shared_ptr<Pack>, uint64_t> untidy_ SHOAL_GUARDED_BY(mutex_);
+  // The packs that FindLost checks in turn for a deleted or replaced file.
+  std::deque<std::weak_ptr<Pack>> watched_ SHOAL_GUARDED_BY(mutex_);
+  // Keeps the last used pack open, since the next Open is likely to need it.
+  std::shared_ptr<DiskFile> last_opened_ SHOAL_GUARDED_BY(mutex_);
 };
 
 }  // namespace shoal

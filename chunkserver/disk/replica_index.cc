@@ -34,20 +34,20 @@ const IndexEntry* ReplicaIndex::Lookup(const Name& name) const {
 }
 
 std::optional<IndexEntry> ReplicaIndex::Find(const Name& name) const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const IndexEntry* entry = Lookup(name);
   return entry ? std::optional(*entry) : std::nullopt;
 }
 
 bool ReplicaIndex::Has(const Name& name) const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const IndexEntry* entry = Lookup(name);
   return entry && entry->listed;
 }
 
 template <typename F>
 void ReplicaIndex::VisitFrom(const Name& from, F goes_on) const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (size_t leaf = leaves_.empty() ? 0 : LeafOf(from); leaf < leaves_.size(); ++leaf) {
     const std::vector<IndexEntry>& entries = leaves_[leaf].entries;
     for (auto entry = PlaceInLeaf(entries, from); entry != entries.end(); ++entry) {
@@ -75,14 +75,14 @@ std::vector<IndexEntry> ReplicaIndex::OfChunk(ChunkId chunk) const {
 }
 
 ReplicaIndex::Name ReplicaIndex::Sample(uint64_t random) const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (leaves_.empty()) return {};
   const std::vector<IndexEntry>& entries = leaves_[random % leaves_.size()].entries;
   return entries[random / leaves_.size() % entries.size()].name();
 }
 
 uint64_t ReplicaIndex::Digest(uint32_t bucket) const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return digests_[bucket % kInventoryBuckets];
 }
 

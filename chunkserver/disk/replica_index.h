@@ -3,13 +3,13 @@
 
 #include <array>
 #include <bit>
-#include <mutex>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "chunkserver/disk/pack.h"
 #include "chunkserver/replica/layout.h"
+#include "common/base/mutex.h"
 #include "common/cluster/inventory.h"
 
 namespace shoal {
@@ -75,7 +75,7 @@ class ReplicaIndex {
   // its `listed` or `packed` flag is set.
   template <typename F>
   void Change(const Name& name, F change) {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const IndexEntry* found = Lookup(name);
     IndexEntry entry = found ? *found : IndexEntry{.chunk = name.first, .instance = name.second};
     change(entry);
@@ -109,17 +109,17 @@ class ReplicaIndex {
     Name first;
     std::vector<IndexEntry> entries;
   };
-  size_t LeafOf(const Name& name) const;
-  const IndexEntry* Lookup(const Name& name) const;
+  size_t LeafOf(const Name& name) const SHOAL_REQUIRES(mutex_);
+  const IndexEntry* Lookup(const Name& name) const SHOAL_REQUIRES(mutex_);
   template <typename F>
   void VisitFrom(const Name& from, F goes_on) const;
-  void Store(const IndexEntry* old, const IndexEntry& entry);
-  void Insert(const IndexEntry& entry);
-  void Erase(const Name& name);
+  void Store(const IndexEntry* old, const IndexEntry& entry) SHOAL_REQUIRES(mutex_);
+  void Insert(const IndexEntry& entry) SHOAL_REQUIRES(mutex_);
+  void Erase(const Name& name) SHOAL_REQUIRES(mutex_);
 
-  mutable std::mutex mutex_;  // guards what follows
-  std::vector<Leaf> leaves_;
-  std::array<uint64_t, kInventoryBuckets> digests_{};
+  mutable Mutex mutex_;
+  std::vector<Leaf> leaves_ SHOAL_GUARDED_BY(mutex_);
+  std::array<uint64_t, kInventoryBuckets> digests_ SHOAL_GUARDED_BY(mutex_){};
 };
 
 }  // namespace shoal

@@ -14,7 +14,7 @@ constexpr size_t kLongestList = size_t{1} << 32;  // largest list file that is r
 
 std::optional<Suspects::Sign> Suspects::Find(const Name& name) const {
   if (empty()) return std::nullopt;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const std::map<Name, Sign>* names : {&waiting_, &unwanted_}) {
     if (const auto found = names->find(name); found != names->end()) return found->second;
   }
@@ -22,7 +22,7 @@ std::optional<Suspects::Sign> Suspects::Find(const Name& name) const {
 }
 
 void Suspects::Add(const std::vector<Name>& names, Sign sign) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const Name& name : names) {
     const auto [entry, fresh] = (unwanted_.contains(name) ? unwanted_ : waiting_).emplace(name, sign);
     grown_ |= sign != Sign::kTorn && (fresh || entry->second < sign);
@@ -33,19 +33,19 @@ void Suspects::Add(const std::vector<Name>& names, Sign sign) {
 
 void Suspects::Remove(const Name& name) {
   if (empty()) return;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   waiting_.erase(name);
   unwanted_.erase(name);
   size_ = waiting_.size() + unwanted_.size();
 }
 
 size_t Suspects::waiting() const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return waiting_.size();
 }
 
 std::vector<Suspects::Name> Suspects::Next(size_t max) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<Name> names;
   for (auto next = waiting_.upper_bound(last_); names.size() < std::min(max, waiting_.size()); ++next) {
     if (next == waiting_.end()) next = waiting_.begin();
@@ -55,12 +55,12 @@ std::vector<Suspects::Name> Suspects::Next(size_t max) {
 }
 
 void Suspects::SetUnwanted(const Name& name) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   unwanted_.insert(waiting_.extract(name));
 }
 
 void Suspects::WantAll() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   waiting_.merge(unwanted_);
 }
 
@@ -75,7 +75,7 @@ Status Suspects::Load(Files& files, const std::string& directory, const ReplicaI
   std::map<Name, Sign> listed;
   for (size_t i = 0; i + 1 < numbers.size(); i += 3)
     listed[{ChunkId{numbers[i]}, InstanceId{numbers[i + 1]}}] = numbers[i + 2] ? Sign::kContent : Sign::kFileTimes;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const auto& [name, sign] : listed) {
     if (present.Has(name)) waiting_.emplace(name, sign);
   }
@@ -88,7 +88,7 @@ Status Suspects::Load(Files& files, const std::string& directory, const ReplicaI
 Result<bool> Suspects::Save(Files& files, const std::string& directory, bool exact) {
   std::vector<uint64_t> numbers;
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const bool shrunk = size_ < saved_ && (exact || size_ <= saved_ / 2);
     if (!std::exchange(grown_, false) && !shrunk) return saved_ > 0;
     for (const std::map<Name, Sign>* names : {&waiting_, &unwanted_}) {
@@ -102,7 +102,7 @@ Result<bool> Suspects::Save(Files& files, const std::string& directory, bool exa
   numbers.push_back(Checksum(numbers.data(), numbers.size() * 8));
   Status written =
       ReplaceFile(files, directory, file_name_, {reinterpret_cast<const char*>(numbers.data()), numbers.size() * 8});
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   grown_ |= !written;
   TRY(std::move(written));
   saved_ = count;

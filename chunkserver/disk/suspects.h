@@ -3,7 +3,6 @@
 
 #include <atomic>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <utility>
@@ -11,6 +10,7 @@
 
 #include "chunkserver/disk/replica_index.h"
 #include "common/base/ids.h"
+#include "common/base/mutex.h"
 #include "common/os/files.h"
 
 namespace shoal {
@@ -64,11 +64,11 @@ class Suspects {
   const char* file_name_ = kSuspectsName;
   std::atomic<bool> loaded_{false};
   std::atomic<size_t> size_{0};  // total size of waiting_ and unwanted_
-  mutable std::mutex mutex_;     // guards what follows
-  std::map<Name, Sign> waiting_, unwanted_;
-  Name last_;           // the last name that Next returned
-  size_t saved_ = 0;    // number of replicas in the saved list
-  bool grown_ = false;  // an entry was added, or got stronger evidence, since the last save
+  mutable Mutex mutex_;
+  std::map<Name, Sign> waiting_ SHOAL_GUARDED_BY(mutex_), unwanted_ SHOAL_GUARDED_BY(mutex_);
+  Name last_ SHOAL_GUARDED_BY(mutex_);           // the last name that Next returned
+  size_t saved_ SHOAL_GUARDED_BY(mutex_) = 0;    // number of replicas in the saved list
+  bool grown_ SHOAL_GUARDED_BY(mutex_) = false;  // an entry was added, or got stronger evidence, since the last save
 };
 
 }  // namespace shoal

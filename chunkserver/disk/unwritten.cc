@@ -6,7 +6,7 @@ namespace shoal {
 
 std::optional<Unwritten::Name> Unwritten::Add(Name name, uint64_t bytes, size_t ranges) {
   bytes = std::max<uint64_t>(bytes, std::max<size_t>(ranges, 1) * kLeastPerRange);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   auto entry = std::ranges::find(entries_, name, &Entry::name);
   if (entry == entries_.end()) entry = entries_.insert(entry, {name});
   entry->bytes += bytes;

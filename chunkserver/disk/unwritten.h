@@ -2,10 +2,10 @@
 #pragma once
 
 #include <list>
-#include <mutex>
 #include <optional>
 
 #include "common/base/ids.h"
+#include "common/base/mutex.h"
 
 namespace shoal {
 
@@ -29,9 +29,10 @@ class Unwritten {
     Name name;
     uint64_t bytes = 0;
   };
-  std::mutex mutex_;          // guards what follows
-  std::list<Entry> entries_;  // oldest first; the length is bounded by kPerDisk / kLeastPerRange
-  uint64_t bytes_ = 0;
+  Mutex mutex_;
+  // Oldest first; the length is bounded by kPerDisk / kLeastPerRange.
+  std::list<Entry> entries_ SHOAL_GUARDED_BY(mutex_);
+  uint64_t bytes_ SHOAL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace shoal

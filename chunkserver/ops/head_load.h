@@ -2,9 +2,9 @@
 #pragma once
 
 #include <map>
-#include <mutex>
 
 #include "chunkserver/replica/requester.h"
+#include "common/base/mutex.h"
 
 namespace shoal {
 
@@ -17,14 +17,14 @@ class HeadLoad {
   // Adds `bytes` to the client's total. Call again with the negative amount when the write ends.
   void Add(const Requester& who, int64_t bytes) {
     if (bytes == 0) return;
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     total_ += bytes;
     if ((clients_[who] += bytes) == 0) clients_.erase(who);
   }
   // Returns whether to refuse a write. Above kLimit, refuses clients that already use their equal share of it. Above
   // 1.5 times kLimit, refuses all clients.
   bool Refuses(const Requester& who) const {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (total_ <= kLimit) return false;
     if (total_ > kLimit + kLimit / 2) return true;
     const auto own = clients_.find(who);
@@ -32,9 +32,9 @@ class HeadLoad {
   }
 
  private:
-  mutable std::mutex mutex_;  // guards what follows
-  std::map<Requester, int64_t> clients_;
-  int64_t total_ = 0;
+  mutable Mutex mutex_;
+  std::map<Requester, int64_t> clients_ SHOAL_GUARDED_BY(mutex_);
+  int64_t total_ SHOAL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace shoal

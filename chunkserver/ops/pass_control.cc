@@ -9,12 +9,12 @@ void PassControl::Hear(const pb::PassRules& told) {
   rules->epoch = told.epoch();
   rules->ended = {told.ended().begin(), told.ended().end()};
   rules->secrets = PassSecrets(*context_.current_key());
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   rules_ = std::move(rules);
 }
 
 std::shared_ptr<const PassControl::Rules> PassControl::rules() const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return rules_;
 }
 

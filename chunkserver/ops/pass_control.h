@@ -2,11 +2,11 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <set>
 #include <string_view>
 #include <vector>
 
+#include "common/base/mutex.h"
 #include "common/proto/control.pb.h"
 #include "common/rpc/pass.h"
 #include "common/rpc/rpc.h"
@@ -47,8 +47,8 @@ class PassControl {
                            std::string_view pass, const PassTerms* terms);
 
   const RpcContext& context_;
-  mutable std::mutex mutex_;  // guards what follows
-  std::shared_ptr<const Rules> rules_ = std::make_shared<const Rules>();
+  mutable Mutex mutex_;
+  std::shared_ptr<const Rules> rules_ SHOAL_GUARDED_BY(mutex_) = std::make_shared<const Rules>();
 };
 
 }  // namespace shoal

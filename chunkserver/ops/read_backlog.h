@@ -2,9 +2,9 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
-#include <mutex>
+
+#include "common/base/mutex.h"
 
 namespace shoal {
 
@@ -18,8 +18,8 @@ class ReadBacklog {
   // the event loop may wait for.
   void WaitForRoom() {
     if (bytes_ < kMaxBytes) return;
-    std::unique_lock lock(mutex_);
-    room_.wait(lock, [this] { return bytes_ < kMaxBytes; });
+    MutexLock lock(mutex_);
+    while (bytes_ >= kMaxBytes) room_.Wait(lock);
   }
   // Adds a finished read to the backlog. Called by the disk thread.
   void Add(uint32_t bytes) { bytes_ += bytes; }
@@ -27,14 +27,14 @@ class ReadBacklog {
   void Take(uint32_t bytes) {
     const uint64_t left = bytes_ -= bytes;
     if (left >= kMaxBytes || left + bytes < kMaxBytes) return;
-    const std::lock_guard lock(mutex_);
-    room_.notify_all();
+    const MutexLock lock(mutex_);
+    room_.NotifyAll();
   }
 
  private:
   std::atomic<uint64_t> bytes_{0};
-  std::mutex mutex_;
-  std::condition_variable room_;
+  Mutex mutex_;
+  CondVar room_;
 };
 
 }  // namespace shoal

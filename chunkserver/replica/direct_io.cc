@@ -45,7 +45,7 @@ Status DirectIo::Write(DiskFile& file, uint64_t offset, DiskFile::Pieces pieces)
 void DirectIo::Account(size_t bytes, Time began) {
   bytes_->Add(bytes);
   Yielder::NoteBulk();
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const Time now = now_();
   began = std::max(began, std::exchange(counted_until_, now));
   if (under_way_-- >= kDeep) began = now;
@@ -60,7 +60,7 @@ void DirectIo::Account(size_t bytes, Time began) {
 
 void DirectIo::Resume(uint64_t unsynced_bytes) {
   if (!paused_ || unsynced_bytes > kIdleBytes || now_() - paused_at_.load() < kPause) return;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   // Restart the measurement: the device's throughput through the page cache says nothing about direct I/O.
   if (solid_device_) last_work_ = solid_device_();
   paused_ = false;

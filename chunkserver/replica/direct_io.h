@@ -5,11 +5,11 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
-#include <mutex>
 #include <span>
 
 #include "common/base/clock.h"
 #include "common/base/metrics.h"
+#include "common/base/mutex.h"
 #include "common/os/device.h"
 #include "common/os/files.h"
 
@@ -56,7 +56,7 @@ class DirectIo {
 
  private:
   void Account(size_t bytes, Time began);
-  bool WasDeviceFast();
+  bool WasDeviceFast() SHOAL_REQUIRES(mutex_);
 
   Time (*const now_)();
   Counter* bytes_ = nullptr;
@@ -64,9 +64,9 @@ class DirectIo {
   std::atomic<int> under_way_{0};
   std::atomic<bool> paused_{false};
   std::atomic<Time> paused_at_{};
-  std::mutex mutex_;  // guards the fields below
-  std::chrono::nanoseconds behind_{0};
-  Time counted_until_{};
+  Mutex mutex_;  // guards the fields below
+  std::chrono::nanoseconds behind_ SHOAL_GUARDED_BY(mutex_){0};
+  Time counted_until_ SHOAL_GUARDED_BY(mutex_){};
   DeviceWork last_work_;
 };
 

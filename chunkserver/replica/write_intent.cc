@@ -64,7 +64,7 @@ Result<std::unique_ptr<WriteIntent>> WriteIntent::Open(Files& files, const std::
 }
 
 size_t WriteIntent::TakeSlot(std::pair<ChunkId, InstanceId> replica) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   for (;;) {
     auto slot = std::ranges::find(slots_, replica, &Use::replica);
     if (slot == slots_.end() || slot->held) slot = std::ranges::find(slots_, false, &Use::held);
@@ -75,15 +75,15 @@ size_t WriteIntent::TakeSlot(std::pair<ChunkId, InstanceId> replica) {
     if (slots_.size() < kMaxSlots && file_->Write(slots_.size() * kSlotBytes, std::vector<uint8_t>(kSlotBytes))) {
       slots_.emplace_back();
     } else {
-      freed_.wait(lock);
+      freed_.Wait(lock);
     }
   }
 }
 
 void WriteIntent::FreeSlot::operator()(WriteIntent* intent) const {
-  std::lock_guard lock(intent->mutex_);
+  const MutexLock lock(intent->mutex_);
   intent->slots_[slot].held = false;
-  intent->freed_.notify_one();
+  intent->freed_.NotifyOne();
 }
 
 Result<WriteIntent::Hold> WriteIntent::Note(ChunkId chunk, InstanceId instance,

@@ -1,15 +1,14 @@
 // WriteIntent: which blocks a disk is just overwriting, so that a killed process leaves no block without its checksum.
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "common/base/ids.h"
+#include "common/base/mutex.h"
 #include "common/base/result.h"
 #include "common/os/files.h"
 
@@ -64,8 +63,8 @@ class WriteIntent {
 
   std::unique_ptr<DiskFile> file_;
   std::vector<Content> left_behind_;
-  std::mutex mutex_;  // guards slots_
-  std::condition_variable freed_;
+  Mutex mutex_;  // guards slots_
+  CondVar freed_;
   std::vector<Use> slots_;
 };
 

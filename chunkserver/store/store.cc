@@ -63,12 +63,12 @@ void ReplicaStore::SaveIndex(Disk& disk) {
 }
 
 void ReplicaStore::SetCluster(const std::string& uuid) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   cluster_ = uuid;
 }
 
 std::string ReplicaStore::cluster() const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return cluster_;
 }
 
@@ -155,7 +155,7 @@ Status ReplicaStore::ReadOneHeader(Disk& disk, const Name& name) {
 void ReplicaStore::NotePart(Disk& disk, const Name& name, const PartLabel& part) {
   disk.index().Update(name, [&](IndexEntry& entry) { entry.SetPart(part); });
   Shard& shard = ShardOf(name.first);
-  std::lock_guard lock(shard.mutex);
+  const MutexLock lock(shard.mutex);
   if (const auto live = shard.replicas.find(name); live != shard.replicas.end() && &live->second->disk == &disk)
     live->second->part = part.number;
   disk.history().suspects().Remove(name);
@@ -189,7 +189,7 @@ Result<std::shared_ptr<Replica>> ReplicaStore::FindOrCreate(ChunkId chunk, Insta
   if (!chunk || !instance || !version)
     return Fail(ErrorCode::kInvalidArgument, "a new replica must have a chunk, a version and an instance");
   Shard& shard = ShardOf(chunk);
-  std::lock_guard lock(shard.mutex);
+  const MutexLock lock(shard.mutex);
   if (std::shared_ptr<Replica> there = FindIn(shard, {chunk, instance})) return there;
   auto replica = std::make_shared<Replica>(chunk, instance, disk, version);
   replica->StartOrder();
@@ -213,7 +213,7 @@ Status ReplicaStore::Add(std::shared_ptr<Replica> replica, std::unique_ptr<Repli
   replica->disk.AddCleanable(replica);
   Shard& shard = ShardOf(replica->chunk);
   {
-    std::lock_guard lock(shard.mutex);
+    const MutexLock lock(shard.mutex);
     if (FindIn(shard, replica->name())) {
       return Fail(ErrorCode::kExists, "there is already a replica: " + replica->Describe());
     }
@@ -234,7 +234,7 @@ Status ReplicaStore::Add(std::shared_ptr<Replica> replica, std::unique_ptr<Repli
 void ReplicaStore::Erase(const Replica& replica) {
   replica.disk.RemoveDirty(replica);
   Shard& shard = ShardOf(replica.chunk);
-  std::lock_guard lock(shard.mutex);
+  const MutexLock lock(shard.mutex);
   const auto live = shard.replicas.find(replica.name());
   if (live == shard.replicas.end() || live->second.get() != &replica) return;  // a drop that was repeated
   shard.replicas.erase(live);
@@ -247,7 +247,7 @@ void ReplicaStore::Erase(const Replica& replica) {
 
 void ReplicaStore::EndSetAside() {
   for (Shard& shard : shards_) {
-    std::lock_guard lock(shard.mutex);
+    const MutexLock lock(shard.mutex);
     for (auto& [name, replica] : shard.replicas) replica->EndSetAside();
   }
 }

@@ -6,7 +6,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
@@ -16,6 +15,7 @@
 #include "chunkserver/disk/replica.h"
 #include "chunkserver/store/metrics.h"
 #include "chunkserver/store/open_files.h"
+#include "common/base/mutex.h"
 #include "common/proto/control.pb.h"
 
 namespace shoal {
@@ -118,12 +118,12 @@ class ReplicaStore {
   // The Replicas of some chunks. Its lock is held while one of those chunks gains or loses a replica or a Replica; it
   // is taken after that of OpenFiles, and before a replica's.
   struct Shard {
-    std::mutex mutex;
-    std::map<Name, std::shared_ptr<Replica>> replicas;
+    Mutex mutex;
+    std::map<Name, std::shared_ptr<Replica>> replicas SHOAL_GUARDED_BY(mutex);
   };
 
   Shard& ShardOf(ChunkId chunk) { return shards_[chunk.value & 0xff]; }
-  std::shared_ptr<Replica> FindIn(Shard& shard, const Name& name);
+  std::shared_ptr<Replica> FindIn(Shard& shard, const Name& name) SHOAL_REQUIRES(shard.mutex);
   std::shared_ptr<Replica> FindOn(const Disk& disk, const Name& name);
   InstanceId NewestWhole(ChunkId chunk) const;
   bool HasChunk(ChunkId chunk) const;
@@ -150,8 +150,8 @@ class ReplicaStore {
   Trust trust_;
   Syncer syncer_;
   OpenFiles open_;
-  mutable std::mutex mutex_;  // guards cluster_
-  std::string cluster_;
+  mutable Mutex mutex_;
+  std::string cluster_ SHOAL_GUARDED_BY(mutex_);
 };
 
 }  // namespace shoal

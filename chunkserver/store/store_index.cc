@@ -48,7 +48,7 @@ InstanceId ReplicaStore::NewestWhole(ChunkId chunk) const {
 
 std::shared_ptr<Replica> ReplicaStore::Find(ChunkId chunk, InstanceId instance) {
   Shard& shard = ShardOf(chunk);
-  std::lock_guard lock(shard.mutex);
+  const MutexLock lock(shard.mutex);
   return FindIn(shard, {chunk, instance ? instance : NewestWhole(chunk)});
 }
 
@@ -79,7 +79,7 @@ void ReplicaStore::ReleaseIdle(size_t share) {
   size_t released = 0;
   for (size_t done = 0; done < shards_.size(); done += share) {
     Shard& shard = shards_[next_shard_++ % shards_.size()];
-    std::lock_guard lock(shard.mutex);
+    const MutexLock lock(shard.mutex);
     released += std::erase_if(shard.replicas, [](const auto& live) {
       return live.second.use_count() == 1 && !live.second->file() && live.second->PutToRest();
     });
@@ -93,7 +93,7 @@ void ReplicaStore::ReleaseIdle(size_t share) {
 void ReplicaStore::LetGo(std::shared_ptr<Replica> replica) {
   open_.RemoveIf(replica, [&](bool listed) {
     Shard& shard = ShardOf(replica->chunk);
-    std::lock_guard lock(shard.mutex);
+    const MutexLock lock(shard.mutex);
     const auto live = shard.replicas.find(replica->name());
     // The references if nobody else uses it: the shard's, this call's, and open_'s if `listed`.
     const long ours = listed ? 3 : 2;

@@ -10,7 +10,7 @@ size_t ReplicaStore::SuspectAll(Disk& disk) {
   Suspects& suspects = disk.history().suspects();
   for (ReplicaIndex::Cursor cursor(disk.index()); const IndexEntry* entry = cursor.entry(); cursor.Next()) {
     // Hold the lock from the check to the Add. Otherwise a replica deleted in between would stay on the list forever.
-    std::lock_guard lock(ShardOf(entry->chunk).mutex);
+    const MutexLock lock(ShardOf(entry->chunk).mutex);
     const IndexEntry now = disk.index().Find(entry->name()).value_or(IndexEntry());
     if (!now.listed || now.is_part) continue;
     suspects.Add({now.name()});

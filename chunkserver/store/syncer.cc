@@ -149,7 +149,7 @@ Status Syncer::Sweep(Disk& disk, const std::vector<Held>& dirty) {
     Replica::Unsynced due;
     uint64_t edits;
   };
-  std::lock_guard sweeping(disk.sweeping());
+  const MutexLock sweeping(disk.sweeping());
   // Holds the I/O error of a replica that has failed already, for example in another thread's syncfs just before.
   Status lost;
   std::vector<Before> before;
