@@ -85,13 +85,13 @@ void Backups::Inherit(const pb::StandbyStatusResponse& standbys) {
       std::ranges::find_if(standbys.members(), &pb::MemberCondition::has_backup, &pb::MemberStatus::condition);
   const pb::BackupSettings given =
       giver == standbys.members().end() ? pb::BackupSettings() : giver->condition().backup();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (given.SerializeAsString() != wanted_.SerializeAsString()) Want(given);
 }
 
 void Backups::FollowSettings() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (used_.SerializeAsString() == wanted_.SerializeAsString()) return;
     used_ = wanted_;
   }
@@ -104,7 +104,7 @@ void Backups::FollowSettings() {
 void Backups::SetKept(std::vector<FoundBackup> kept) {
   newest_ns_ = kept.empty() ? 0 : kept.back().header.time_ns;
   newest_gauge_.Set(newest_ns_ / 1'000'000'000);
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   kept_ = std::move(kept);
 }
 
@@ -120,7 +120,7 @@ void Backups::Run() {
     Status made = MakeOne();
     if (!made && made.error().code == ErrorCode::kCancelled) return;
     Note(made);
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     tried_ns_ = now;
     failed_ns_ = made ? 0 : now;
     failure_ = made ? "" : made.error().message;
@@ -129,7 +129,7 @@ void Backups::Run() {
 
 Duration Backups::UntilNext() const {
   const Duration every = std::chrono::milliseconds(used_.every_ms());
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const Duration pause = failed_ns_ ? std::clamp<Duration>(every / 12, kShortestRetry, kLongestBackupRetry) : every;
   const int64_t last = failed_ns_ ? failed_ns_ : std::max(tried_ns_, kept_.empty() ? 0 : kept_.back().header.time_ns);
   const Duration since = std::chrono::nanoseconds(WallClock() - last);
@@ -211,7 +211,7 @@ void Backups::Note(const Status& made) {
   failed_gauge_.Set(!made);
   bool failed, first;
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     failed = failed_ns_ != 0;
     first = tried_ns_ == 0;
   }
@@ -223,12 +223,12 @@ void Backups::Note(const Status& made) {
 }
 
 std::string Backups::NameIn(std::string message) const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return kept_.empty() ? message : WithBackup(std::move(message), kept_.back().path);
 }
 
 void Backups::Fill(pb::BackupState* out) const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (wanted_.directory().empty()) return;
   const Duration every = std::chrono::milliseconds(wanted_.every_ms());
   out->set_directory(wanted_.directory());

@@ -2,11 +2,11 @@
 #pragma once
 
 #include <atomic>
-#include <mutex>
 #include <string>
 #include <vector>
 
 #include "common/base/metrics.h"
+#include "common/base/mutex.h"
 #include "common/os/timed_files.h"
 #include "common/proto/standby.pb.h"
 #include "metaserver/backup/find.h"
@@ -52,7 +52,7 @@ class Backups {
  private:
   void Run();
   void FollowSettings();
-  void Want(const pb::BackupSettings& settings);
+  void Want(const pb::BackupSettings& settings) SHOAL_REQUIRES(mutex_);
   const std::string& dir() const { return used_.directory(); }
   Duration UntilNext() const;
   Status MakeOne();
@@ -74,12 +74,12 @@ class Backups {
   std::atomic<int64_t> newest_ns_{INT64_MAX};
   Gauge& newest_gauge_;
   Gauge& failed_gauge_;
-  mutable std::mutex mutex_;  // guards the next five fields
-  pb::BackupSettings wanted_;
-  std::vector<FoundBackup> kept_;
-  int64_t failed_ns_ = 0;
-  std::string failure_;
-  int64_t tried_ns_ = 0;
+  mutable Mutex mutex_;
+  pb::BackupSettings wanted_ SHOAL_GUARDED_BY(mutex_);
+  std::vector<FoundBackup> kept_ SHOAL_GUARDED_BY(mutex_);
+  int64_t failed_ns_ SHOAL_GUARDED_BY(mutex_) = 0;
+  std::string failure_ SHOAL_GUARDED_BY(mutex_);
+  int64_t tried_ns_ SHOAL_GUARDED_BY(mutex_) = 0;
   QuietThread thread_;  // declared last, because the thread uses the other members
 };
 

@@ -27,43 +27,46 @@ bool CompactionGate::IsOverfull(const std::string& stats) {
 }
 
 void CompactionGate::Guard(leveldb::DB* db, std::chrono::milliseconds pause) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   guarding_ = false;
-  lock.unlock();
-  changed_.notify_one();
+  lock.Unlock();
+  changed_.NotifyOne();
   if (thread_.joinable()) thread_.join();
   if (!db) return;
-  lock.lock();
+  lock.Lock();
   guarding_ = true;
   thread_ = std::thread([this, db, pause] { Run(db, pause); });
 }
 
 void CompactionGate::Schedule(Work work, void* argument) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!guarding_) return env_.Schedule(work, argument);
   work_ = work;
   argument_ = argument;
-  changed_.notify_one();
+  changed_.NotifyOne();
 }
 
 void CompactionGate::Rotated() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   rotated_ = true;
-  changed_.notify_one();
+  changed_.NotifyOne();
 }
 
 // Starts each piece of LevelDB's background work, after a pause unless a level is over its limit. Only that work
 // changes the levels, so they need no second check during the pause.
 void CompactionGate::Run(leveldb::DB* db, std::chrono::milliseconds pause) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (true) {
-    changed_.wait(lock, [this] { return work_ || !guarding_; });
+    while (!work_ && guarding_) changed_.Wait(lock);
     if (!work_) return;
-    lock.unlock();
+    lock.Unlock();
     std::string stats;
     const bool necessary = !db->GetProperty("leveldb.stats", &stats) || IsOverfull(stats);
-    lock.lock();
-    if (!necessary) changed_.wait_for(lock, pause, [this] { return rotated_ || !guarding_; });
+    lock.Lock();
+    if (!necessary) {
+      const auto deadline = CondVar::After(pause);
+      while (!rotated_ && guarding_ && changed_.WaitUntil(lock, deadline)) continue;
+    }
     rotated_ = false;
     env_.Schedule(std::exchange(work_, nullptr), argument_);
   }

@@ -2,10 +2,10 @@
 #pragma once
 
 #include <chrono>
-#include <condition_variable>
-#include <mutex>
 #include <string>
 #include <thread>
+
+#include "common/base/mutex.h"
 
 namespace leveldb {
 class DB;
@@ -42,12 +42,12 @@ class CompactionGate {
   void Run(leveldb::DB* db, std::chrono::milliseconds pause);
 
   leveldb::Env& env_;
-  std::mutex mutex_;  // guards the fields below; LevelDB's mutex is never taken under it
-  std::condition_variable changed_;
-  bool guarding_ = false;
-  bool rotated_ = false;  // LevelDB has begun a new log since its last background job started
-  Work work_ = nullptr;   // the delayed work, or null
-  void* argument_ = nullptr;
+  Mutex mutex_;  // guards the fields below; LevelDB's mutex is never taken under it
+  CondVar changed_;
+  bool guarding_ SHOAL_GUARDED_BY(mutex_) = false;
+  bool rotated_ SHOAL_GUARDED_BY(mutex_) = false;  // LevelDB has begun a new log since its last background job started
+  Work work_ SHOAL_GUARDED_BY(mutex_) = nullptr;   // the delayed work, or null
+  void* argument_ SHOAL_GUARDED_BY(mutex_) = nullptr;
   std::thread thread_;
 };
 

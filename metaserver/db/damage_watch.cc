@@ -71,19 +71,19 @@ class WatchedDb final : public leveldb::DB {
 }  // namespace
 
 void DamageWatch::Note(const std::string& what) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (what.empty() || !found_.empty()) return;
   found_ = what;
   if (listener_) listener_(found_);
 }
 
 std::string DamageWatch::found() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return found_;
 }
 
 void DamageWatch::Listen(std::function<void(const std::string&)> listener) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   listener_ = std::move(listener);
   if (listener_ && !found_.empty()) listener_(found_);
 }

@@ -3,8 +3,9 @@
 
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
+
+#include "common/base/mutex.h"
 
 namespace leveldb {
 class DB;
@@ -25,9 +26,9 @@ class DamageWatch {
   std::unique_ptr<leveldb::DB> Watch(std::unique_ptr<leveldb::DB> db);
 
  private:
-  mutable std::mutex mutex_;  // guards what follows
-  std::string found_;
-  std::function<void(const std::string&)> listener_;
+  mutable Mutex mutex_;
+  std::string found_ SHOAL_GUARDED_BY(mutex_);
+  std::function<void(const std::string&)> listener_ SHOAL_GUARDED_BY(mutex_);
 };
 
 }  // namespace shoal::meta

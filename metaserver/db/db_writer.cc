@@ -54,16 +54,16 @@ void DbWriter::Start(Listener listener) {
 void DbWriter::Stop() {
   if (!writer_.joinable()) return;
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     stop_ = true;
   }
-  work_.notify_one();
+  work_.NotifyOne();
   writer_.join();
   {
-    std::lock_guard lock(sync_mutex_);
+    const MutexLock lock(sync_mutex_);
     sync_stop_ = true;
   }
-  sync_work_.notify_one();
+  sync_work_.NotifyOne();
   syncer_.join();
   *alive_ = false;
   if (failed_) return;
@@ -76,7 +76,7 @@ void DbWriter::Stop() {
 }
 
 void DbWriter::Abandon() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   failed_ = true;
 }
 
@@ -93,10 +93,10 @@ void DbWriter::Report(Callback report) {
 
 void DbWriter::Write(TxnId last, leveldb::WriteBatch& group) {
   const bool quick = QuickNow() && group.ApproximateSize() <= kQuickGroup;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (failed_) return group.Clear();
   if (quick && !writing_ && queued_ == taken_) {
-    lock.unlock();
+    lock.Unlock();
     return WriteHere(last, group);
   }
   quick_bytes_ += group.ApproximateSize();
@@ -105,8 +105,8 @@ void DbWriter::Write(TxnId last, leveldb::WriteBatch& group) {
   queued_ = last;
   work_waits_.store(true, std::memory_order_release);
   const bool wake = writer_sleeps_;
-  lock.unlock();
-  if (wake) work_.notify_one();
+  lock.Unlock();
+  if (wake) work_.NotifyOne();
 }
 
 // ---- writing on the loop ----
@@ -156,10 +156,10 @@ void DbWriter::WriteLoop() {
     if (worked) yielder.Until(kSpin, [this] { return work_waits_.load(std::memory_order_acquire); });
     TxnId last;
     {
-      std::unique_lock lock(mutex_);
+      MutexLock lock(mutex_);
       writing_ = false;
       writer_sleeps_ = true;
-      work_.wait(lock, [this] { return stop_ || queued_ > taken_; });
+      while (!stop_ && queued_ <= taken_) work_.Wait(lock);
       writer_sleeps_ = false;
       if (failed_ || queued_ == taken_) return;
       batch.swap(queue_);
@@ -179,30 +179,31 @@ void DbWriter::WriteLoop() {
 
 void DbWriter::Sync() {
   {
-    std::lock_guard lock(sync_mutex_);
+    const MutexLock lock(sync_mutex_);
     if (sync_wanted_) return;
     sync_wanted_ = true;
   }
-  sync_work_.notify_one();
+  sync_work_.NotifyOne();
 }
 
 void DbWriter::SyncLoop() {
   uint64_t synced = 0;
-  std::unique_lock lock(sync_mutex_);
+  MutexLock lock(sync_mutex_);
   while (true) {
-    sync_work_.wait_for(lock, sync_interval_, [this] { return sync_stop_ || sync_wanted_; });
+    const auto deadline = CondVar::After(sync_interval_);
+    while (!sync_stop_ && !sync_wanted_ && sync_work_.WaitUntil(lock, deadline)) continue;
     if (sync_stop_) return;
     sync_wanted_ = false;
     const uint64_t target = written_.load();
     if (target == synced) continue;
-    lock.unlock();
+    lock.Unlock();
     const Status status = log_->Sync();
     if (!status) return Report([this, why = status.error().message] { Failed(ReadOnlyError(why, kRestart)); });
     FAULT_POINT("commit:synced");
     synced = target;
     Report([this, target] { listener_.durable(TxnId(target)); });
     if (mark_) mark_->Raise(target);  // after the report, so that waiters are not delayed by this
-    lock.lock();
+    lock.Lock();
   }
 }
 

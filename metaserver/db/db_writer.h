@@ -2,12 +2,11 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <memory>
-#include <mutex>
 #include <thread>
 
 #include "common/base/event_loop.h"
+#include "common/base/mutex.h"
 #include "common/os/durable_mark.h"
 #include "metaserver/db/commit_sink.h"
 
@@ -61,21 +60,22 @@ class DbWriter final : public CommitSink {
   std::chrono::steady_clock::time_point not_quick_until_{};
 
   // Shared with the write thread, under mutex_.
-  std::mutex mutex_;
-  std::condition_variable work_;
-  std::unique_ptr<leveldb::WriteBatch> queue_;  // the groups that wait for the writer thread, concatenated
-  TxnId queued_, taken_;
-  bool writer_sleeps_ = false;
-  bool writing_ = false;  // the writer thread is writing a batch
-  bool failed_ = false;   // set by a failure or by Abandon; further writes are discarded
-  bool stop_ = false;
+  Mutex mutex_;
+  CondVar work_;
+  // The groups that wait for the writer thread, concatenated.
+  std::unique_ptr<leveldb::WriteBatch> queue_ SHOAL_GUARDED_BY(mutex_);
+  TxnId queued_ SHOAL_GUARDED_BY(mutex_), taken_ SHOAL_GUARDED_BY(mutex_);
+  bool writer_sleeps_ SHOAL_GUARDED_BY(mutex_) = false;
+  bool writing_ SHOAL_GUARDED_BY(mutex_) = false;  // the writer thread is writing a batch
+  bool failed_ = false;                            // set by a failure or by Abandon; further writes are discarded
+  bool stop_ SHOAL_GUARDED_BY(mutex_) = false;
   std::atomic<bool> work_waits_{false};
 
   // Shared with the sync thread, under sync_mutex_.
-  std::mutex sync_mutex_;
-  std::condition_variable sync_work_;
-  bool sync_wanted_ = false;
-  bool sync_stop_ = false;
+  Mutex sync_mutex_;
+  CondVar sync_work_;
+  bool sync_wanted_ SHOAL_GUARDED_BY(sync_mutex_) = false;
+  bool sync_stop_ SHOAL_GUARDED_BY(sync_mutex_) = false;
   std::atomic<uint64_t> written_{0};  // the highest transaction written to the operating system, synced or not
   std::thread writer_, syncer_;
   // Set to false by Stop, so that callbacks still queued on the event loop do nothing. Used only on the loop.

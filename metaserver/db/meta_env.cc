@@ -144,7 +144,7 @@ class MetaEnv : public leveldb::EnvWrapper {
   }
 
   leveldb::Status RemoveFile(const std::string& path) override {
-    const std::lock_guard lock(tracker_->kept_mutex_);
+    const MutexLock lock(tracker_->kept_mutex_);
     const std::string name = path.substr(path.rfind('/') + 1);
     const bool kept = std::ranges::any_of(tracker_->kept_,
                                           [&name](const auto& by) { return !by.second || by.second->contains(name); });
@@ -186,7 +186,7 @@ Status LogTracker::Rotated(const std::string& path) {
   TRY(SyncNames());
   TRY_ASSIGN(std::shared_ptr<DiskFile> log, files_.Open(path, Files::Mode::kRead));
   if (rotations() > 0) compactions_.Rotated();  // the first log follows no memory table
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   rotations_.fetch_add(1, std::memory_order_relaxed);
   log_ = std::move(log);
   path_ = path;
@@ -196,7 +196,7 @@ Status LogTracker::Rotated(const std::string& path) {
 Status LogTracker::Sync() {
   std::shared_ptr<DiskFile> log;
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (fail_) return Fail(ErrorCode::kIo, "syncing " + path_ + ": made to fail by a test");
     log = log_;
   }
@@ -204,17 +204,17 @@ Status LogTracker::Sync() {
 }
 
 Status LogTracker::CheckLog() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const std::shared_ptr<DiskFile> log = log_;
   const std::string path = path_;
-  lock.unlock();
+  lock.Unlock();
   if (!log) return {};
   const Result<std::unique_ptr<DiskFile>> named = files_.Open(path, Files::Mode::kRead);
   const bool gone = named ? (*named)->Number() != log->Number() : named.error().code == ErrorCode::kNotFound;
   TRY_ASSIGN(const uint64_t size, log->Size());
   const bool same = std::exchange(checked_path_, path) == path;
   const bool shorter = std::exchange(checked_size_, size) > size && same;
-  lock.lock();
+  lock.Lock();
   if (path != path_ || !(gone || shorter)) return {};  // LevelDB deletes a log some time after it has begun the next
   return Fail(ErrorCode::kCorrupt,
               path + (gone ? " was deleted or replaced" : " was cut short") + " while it was written");
@@ -233,13 +233,13 @@ void LogTracker::Wrote() {
 }
 
 void LogTracker::KeepFiles(const void* reader, std::optional<std::set<std::string>> names) {
-  const std::lock_guard lock(kept_mutex_);
+  const MutexLock lock(kept_mutex_);
   if (names && names->empty()) kept_.erase(reader);
   else kept_[reader] = std::move(names);
 }
 
 void LogTracker::ReleaseFile(const void* reader, const std::string& name) {
-  const std::lock_guard lock(kept_mutex_);
+  const MutexLock lock(kept_mutex_);
   if (const auto by = kept_.find(reader); by != kept_.end() && by->second) by->second->erase(name);
 }
 
@@ -249,7 +249,7 @@ int TablesToKeepOpen() {
 }
 
 void LogTracker::FailSyncsForTest() {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   fail_ = true;
 }
 

@@ -5,12 +5,12 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
 
 #include "common/base/metrics.h"
+#include "common/base/mutex.h"
 #include "common/base/result.h"
 #include "common/os/files.h"
 #include "metaserver/db/compaction_gate.h"
@@ -68,17 +68,18 @@ class LogTracker {
   Files& files_;
   CompactionGate compactions_;
   std::unique_ptr<leveldb::Env> env_;
-  std::mutex mutex_;               // guards log_, path_ and fail_
-  std::shared_ptr<DiskFile> log_;  // opened a second time; closed by the last of those who sync it
-  std::string path_;
-  bool fail_ = false;
+  Mutex mutex_;
+  // Opened a second time; closed by the last of those who sync it.
+  std::shared_ptr<DiskFile> log_ SHOAL_GUARDED_BY(mutex_);
+  std::string path_ SHOAL_GUARDED_BY(mutex_);
+  bool fail_ SHOAL_GUARDED_BY(mutex_) = false;
   std::string checked_path_;  // by CheckLog
   uint64_t checked_size_ = 0;
   std::atomic<uint64_t> rotations_{0};
   std::atomic<Histogram*> stalls_{nullptr};
   std::atomic<Counter*> table_bytes_{nullptr};
-  std::mutex kept_mutex_;  // guards kept_; held while a file is deleted
-  std::map<const void*, std::optional<std::set<std::string>>> kept_;
+  Mutex kept_mutex_;  // guards kept_; held while a file is deleted
+  std::map<const void*, std::optional<std::set<std::string>>> kept_ SHOAL_GUARDED_BY(kept_mutex_);
 };
 
 // While one lives, LevelDB's reads on its thread fail rather than wait for the disk: they use only tables that are

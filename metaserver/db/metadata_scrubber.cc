@@ -123,7 +123,7 @@ void MetadataScrubber::LookAtFiles() {
     gone = log.error().message;
   if (gone.empty()) return;
   database_.damage().Note(gone);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (gone_.empty()) gone_ = std::move(gone);
 }
 
@@ -138,7 +138,7 @@ void MetadataScrubber::Load() {
 void MetadataScrubber::Keep(bool now) {
   bool changed;
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     std::set<uint64_t> damaged;
     for (const auto& [number, what] : damage_) damaged.insert(number);
     changed = damaged != position_.damaged;
@@ -194,7 +194,7 @@ bool MetadataScrubber::Pass() {
     const size_t before = seen++;
     if (number <= position_.table) continue;
     {
-      std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       part_ = static_cast<double>(before) / static_cast<double>(tables.size());
       shown_ = position_;
     }
@@ -206,7 +206,7 @@ bool MetadataScrubber::Pass() {
   done.last_started_ns = position_.pass_started_ns;
   done.last_ended_ns = WallClock();
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     std::erase_if(damage_, [&](const auto& d) { return !tables.contains(d.first); });
     done.last_errors = damage_.size();
     part_ = 0;
@@ -256,7 +256,7 @@ void MetadataScrubber::SetDamage(uint64_t number, std::string what) {
   if (!what.empty()) database_.damage().Note(what);
   size_t damaged;
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (what.empty()) {
       damage_.erase(number);
     } else {
@@ -268,7 +268,7 @@ void MetadataScrubber::SetDamage(uint64_t number, std::string what) {
 }
 
 void MetadataScrubber::Fill(pb::MetadataScrub* out) const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   pb::ScrubProgress* progress = out->mutable_progress();
   progress->set_started_ns(shown_.pass_started_ns);
   progress->set_permille(static_cast<uint32_t>(1000 * part_));

@@ -4,11 +4,11 @@
 
 #include <atomic>
 #include <map>
-#include <mutex>
 #include <set>
 #include <string>
 
 #include "common/base/metrics.h"
+#include "common/base/mutex.h"
 #include "metaserver/db/options.h"
 #include "metaserver/db/quiet_thread.h"
 
@@ -88,12 +88,13 @@ class MetadataScrubber {
   SteadyTime kept_{}, look_at_{};
   SteadyTime verify_at_;
   std::atomic<bool> first_check_{false};
-  mutable std::mutex mutex_;  // guards the next four fields
-  MetadataScrubPosition shown_;
-  double part_ = 0;                         // the completed fraction of the current pass
-  std::map<uint64_t, std::string> damage_;  // a description of the damage, by table file number
-  std::string gone_;                        // describes missing or damaged database files; empty if there are none
-  QuietThread thread_;                      // declared last, because the thread uses the other members
+  mutable Mutex mutex_;
+  MetadataScrubPosition shown_ SHOAL_GUARDED_BY(mutex_);
+  double part_ SHOAL_GUARDED_BY(mutex_) = 0;  // the completed fraction of the current pass
+  // A description of the damage, by table file number.
+  std::map<uint64_t, std::string> damage_ SHOAL_GUARDED_BY(mutex_);
+  std::string gone_ SHOAL_GUARDED_BY(mutex_);  // describes missing or damaged database files; empty if there are none
+  QuietThread thread_;                         // declared last, because the thread uses the other members
 };
 
 }  // namespace shoal::meta

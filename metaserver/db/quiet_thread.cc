@@ -23,21 +23,23 @@ void QuietThread::Start(std::function<void()> run) {
 
 void QuietThread::Stop() {
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     stop_ = true;
   }
-  wake_.notify_all();
+  wake_.NotifyAll();
   if (thread_.joinable()) thread_.join();
 }
 
 bool QuietThread::stopping() const {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return stop_;
 }
 
 bool QuietThread::Rest(Duration duration) {
-  std::unique_lock lock(mutex_);
-  return !wake_.wait_for(lock, duration, [this] { return stop_; });
+  MutexLock lock(mutex_);
+  const auto deadline = CondVar::After(duration);
+  while (!stop_ && wake_.WaitUntil(lock, deadline)) continue;
+  return !stop_;
 }
 
 }  // namespace shoal::meta

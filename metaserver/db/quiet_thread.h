@@ -1,12 +1,11 @@
 // QuietThread: a low-priority thread for background work.
 #pragma once
 
-#include <condition_variable>
 #include <functional>
-#include <mutex>
 #include <thread>
 
 #include "common/base/event_loop.h"
+#include "common/base/mutex.h"
 
 namespace shoal::meta {
 
@@ -27,9 +26,9 @@ class QuietThread {
   bool Rest(Duration duration);
 
  private:
-  mutable std::mutex mutex_;  // guards stop_
-  std::condition_variable wake_;
-  bool stop_ = false;
+  mutable Mutex mutex_;
+  CondVar wake_;
+  bool stop_ SHOAL_GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 

@@ -27,7 +27,7 @@ SparseRanges::Ranges::iterator SparseRanges::RangeOf(const Key& key) {
 }
 
 void SparseRanges::Changed(TxnId txn, const Key& key, bool deleted) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (DropOldChange()) DropOldChange();
   changes_.push_back({txn, key, deleted});
   if (RangeOf(key) == ranges_.end()) return;
@@ -36,7 +36,7 @@ void SparseRanges::Changed(TxnId txn, const Key& key, bool deleted) {
 }
 
 void SparseRanges::SeenByAll(TxnId txn) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   seen_ = txn;
 }
 
@@ -59,14 +59,14 @@ void SparseRanges::Tidy() {
   constexpr int kWhileLocked = 256;
   std::pair<Ranges, Listed> freed;
   for (bool more = true; more;) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (freed.first.empty()) freed.swap(forgotten_);
     for (int i = 0; i < kWhileLocked && more; ++i) more = DropOldChange();
   }
 }
 
 SparseRanges::Step SparseRanges::From(const Key& key, bool inclusive) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto range = RangeOf(key);
   if (range == ranges_.end()) {
     const auto next = ranges_.upper_bound(key);
@@ -78,7 +78,7 @@ SparseRanges::Step SparseRanges::From(const Key& key, bool inclusive) {
 }
 
 void SparseRanges::Learn(const ScanRange& range, bool first_exists, uint64_t cost) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (cost < changes_.size()) return;  // scanning `changes_` would cost more than the range saves
   if (first_exists) listed_.try_emplace(range.first);
   for (const Change& change : changes_) {

@@ -3,9 +3,9 @@
 
 #include <deque>
 #include <map>
-#include <mutex>
 #include <optional>
 
+#include "common/base/mutex.h"
 #include "metaserver/db/cursor.h"
 
 namespace shoal::meta {
@@ -51,16 +51,17 @@ class SparseRanges {
   // delay writes.
   void Tidy();
 
-  Ranges::iterator RangeOf(const Key& key);
-  bool DropOldChange();
-  void ForgetIfFull();
+  Ranges::iterator RangeOf(const Key& key) SHOAL_REQUIRES(mutex_);
+  bool DropOldChange() SHOAL_REQUIRES(mutex_);
+  void ForgetIfFull() SHOAL_REQUIRES(mutex_);
 
-  std::mutex mutex_;  // guards what follows
-  Ranges ranges_;
-  Listed listed_;
-  std::deque<Change> changes_;  // recent writes and deletions, including all after transaction `seen_`
-  TxnId seen_;
-  std::pair<Ranges, Listed> forgotten_;  // discarded entries that Tidy has yet to free
+  Mutex mutex_;
+  Ranges ranges_ SHOAL_GUARDED_BY(mutex_);
+  Listed listed_ SHOAL_GUARDED_BY(mutex_);
+  // Recent writes and deletions, including all after transaction `seen_`.
+  std::deque<Change> changes_ SHOAL_GUARDED_BY(mutex_);
+  TxnId seen_ SHOAL_GUARDED_BY(mutex_);
+  std::pair<Ranges, Listed> forgotten_ SHOAL_GUARDED_BY(mutex_);  // discarded entries that Tidy has yet to free
 };
 
 // Iterates over a range like a Cursor, but skips the tombstone-filled ranges known to SparseRanges, and reports new

@@ -1,14 +1,13 @@
 // Guard: makes sure that a metaserver serves the same file system as before, and no other.
 #pragma once
 
-#include <condition_variable>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <thread>
 
+#include "common/base/mutex.h"
 #include "metaserver/server/founding.h"
 #include "metaserver/server/inquiry.h"
 #include "metaserver/server/mark.h"
@@ -107,15 +106,15 @@ class Guard {
   std::vector<std::weak_ptr<Connection>> member_connections_;
   SteadyTime note_stranger_at_{}, ask_member_at_{};
 
-  std::mutex mutex_;  // Guards the fields below once Opened has been called. Never locked on the event loop.
+  Mutex mutex_;  // Guards the fields below once Opened has been called. Never locked on the event loop.
   // The content of the mark file, which records the cluster served from this directory. Updated even if saving fails.
   std::optional<Mark> mark_;
   Founding founding_;
   std::optional<std::pair<uint64_t, uint64_t>> directory_;  // the data directory's device and inode numbers
   // Whether this metadata was found to be outdated. The mark file (`mark_`) then says so, and is not updated any more.
-  bool superseded_ = false;
-  bool stopping_ = false;
-  std::condition_variable wake_;
+  bool superseded_ SHOAL_GUARDED_BY(mutex_) = false;
+  bool stopping_ SHOAL_GUARDED_BY(mutex_) = false;
+  CondVar wake_;
   std::thread thread_;
 };
 

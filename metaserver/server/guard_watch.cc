@@ -76,9 +76,11 @@ void Guard::Watch() {
       if (right) right = ExpectOnlyProcess();
       if (!right) return fatal_(right.error());
       Refresh();
-      std::unique_lock lock(mutex_);
+      MutexLock lock(mutex_);
       if (founding_.state == Founding::State::kContested) return fatal_(Contested(founding_.why));
-      if (wake_.wait_for(lock, kGuardLooksEvery, [this] { return stopping_; })) return;
+      const auto deadline = CondVar::After(kGuardLooksEvery);
+      while (!stopping_ && wake_.WaitUntil(lock, deadline)) continue;
+      if (stopping_) return;
     }
   });
 }
@@ -86,10 +88,10 @@ void Guard::Watch() {
 void Guard::Stop() {
   if (!thread_.joinable()) return;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     stopping_ = true;
   }
-  wake_.notify_all();
+  wake_.NotifyAll();
   thread_.join();
   if (ExpectDirectory()) Refresh();
 }
@@ -145,7 +147,7 @@ std::set<std::string> Guard::HostsToAsk() {
 // Updates the mark file, which says which cluster this metaserver serves, and the .founding file, which says whether
 // its file system is still empty and may have been created by mistake.
 void Guard::Refresh() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Mark mark;
   Founding founding;
   loop_.Sync([&] {
@@ -188,7 +190,7 @@ Status Guard::ExpectNoPrimary() {
     asking.meta.push_back({host, options_.listen.port});  // metaservers usually share a port number
   asking.meta.insert(asking.meta.end(), fellows_.begin(), fellows_.end());
   const Findings findings = Inquire(loop_, asking, asking.meta, Duration{0}).value_or(Findings());
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const Neighbour& other : findings.neighbours) {
     if (other.cluster == rpc_.cluster() && !other.members.empty()) fellows_ = other.members;
     if (other.cluster == rpc_.cluster() && other.incarnation != 0 && other.incarnation < rpc_.incarnation) {
@@ -225,7 +227,7 @@ Status Guard::ExpectNewestIncarnation() {
   const std::optional<Witness> witness = FindWitness(loop_, rpc_, asked);
   ask_servers_at_ = Now() + kAskServersEvery;
   if (!witness) return {};
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   superseded_ = true;
   const Mark mark{rpc_.cluster(), witness->incarnation, true, {}, KeyIds(*rpc_.current_key()), UINT64_MAX};
   (void)SaveMark(options_, mark);  // if saving fails, the next start asks the chunkservers again

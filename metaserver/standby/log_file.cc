@@ -152,13 +152,13 @@ Status LogFile::Begin(uint64_t number) {
   parts_.push_back({number, parts_.empty() ? Position{} : parts_.back().last});
   size_ = 0;
   chain_ = number;
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   file_ = std::move(file);
   return {};
 }
 
 Status LogFile::Final(Status status) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (health_ && !status) health_ = status;
   return health_;
 }
@@ -196,7 +196,7 @@ Status LogFile::Write(Position after, std::span<const Group> groups) {
 Status LogFile::Sync() {
   std::shared_ptr<DiskFile> file;
   {
-    std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (!health_) return health_;
     file = file_;
   }

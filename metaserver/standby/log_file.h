@@ -3,12 +3,12 @@
 
 #include <deque>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
 #include <utility>
 
+#include "common/base/mutex.h"
 #include "common/os/files.h"
 #include "metaserver/standby/group_log.h"
 
@@ -66,9 +66,9 @@ class LogFile {
   uint64_t size_ = 0;       // bytes in the last file
   uint64_t chain_ = 0;      // checksum of the last file's last record; seeds the next one
 
-  std::mutex mutex_;  // guards what follows
+  Mutex mutex_;  // guards what follows
   std::shared_ptr<DiskFile> file_;
-  Status health_;
+  Status health_ SHOAL_GUARDED_BY(mutex_);
 };
 
 }  // namespace shoal::meta::standby
