@@ -2,14 +2,13 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <memory>
-#include <mutex>
 #include <optional>
 
 #include "client/engine.h"
 #include "client/include/shoal/types.h"
 #include "common/base/clock.h"
+#include "common/base/mutex.h"
 
 namespace shoal::api_internal {
 
@@ -43,10 +42,10 @@ class LongCall {
 template <typename T>
 struct Awaited {
   std::atomic<bool> over{false};  // set when the task has ended; only a hint, for YieldUntil
-  std::mutex mutex;               // guards the rest
-  std::condition_variable came;
-  std::optional<T> result;
-  bool given_up = false;
+  Mutex mutex;
+  CondVar came;
+  std::optional<T> result SHOAL_GUARDED_BY(mutex);
+  bool given_up SHOAL_GUARDED_BY(mutex) = false;
 };
 
 // Yields the processor for a short while, until `over` is set. Callers do this before they sleep, because most calls
@@ -75,7 +74,7 @@ task_internal::Detached AwaitFor(client::Engine& engine, Task<T> task, std::shar
   LogIfSlow(engine, began);
   bool given_up = false;
   {
-    std::lock_guard lock(call->mutex);
+    const MutexLock lock(call->mutex);
     given_up = call->given_up;
     if (!given_up) {
       call->result.emplace(std::move(result));
@@ -85,7 +84,7 @@ task_internal::Detached AwaitFor(client::Engine& engine, Task<T> task, std::shar
     }
   }
   call->over.store(true, std::memory_order_relaxed);
-  call->came.notify_one();
+  call->came.NotifyOne();
   if (given_up) co_await Discard(engine, result);
   keep.reset();
 }
@@ -100,16 +99,18 @@ std::optional<T> RunCall(EventLoop& loop, client::Engine& engine, Task<T> task, 
   const auto driver = AwaitFor(engine, std::move(task), call, watched ? keep : nullptr).handle;
   loop.Post([driver] { driver.resume(); });
   YieldUntil(call->over);
-  std::unique_lock lock(call->mutex);
-  if (!watched) call->came.wait(lock, [&] { return call->result.has_value(); });
-  while (!call->result &&
-         !call->came.wait_for(lock, LongCall::UntilAsked(), [&] { return call->result.has_value(); })) {
-    lock.unlock();
+  MutexLock lock(call->mutex);
+  while (!watched && !call->result) call->came.Wait(lock);
+  while (!call->result) {
+    const auto deadline = CondVar::After(LongCall::UntilAsked());
+    while (!call->result && call->came.WaitUntil(lock, deadline)) continue;
+    if (call->result) break;
+    lock.Unlock();
     const bool goes_on = LongCall::Ask(work.get());
-    lock.lock();
+    lock.Lock();
     if (goes_on || call->result) continue;
     call->given_up = true;
-    lock.unlock();
+    lock.Unlock();
     if (work) {
       work->given_up = true;
       loop.Post([&engine, work, keep = std::move(keep)] {

@@ -1,16 +1,16 @@
 #include "client/disk_cache/disk_threads.h"
 
 #include <algorithm>
-#include <mutex>
 #include <system_error>
 
 #include "common/base/log.h"
+#include "common/base/mutex.h"
 
 namespace shoal::client {
 
 struct DiskThreads::Shared {
-  std::mutex mutex;
-  size_t busy = 0;
+  Mutex mutex;
+  size_t busy SHOAL_GUARDED_BY(mutex) = 0;
   DiskThreads* owner = nullptr;  // null: stopped. Changed only on the loop
 };
 
@@ -33,12 +33,12 @@ void DiskThreads::Add(Job job) {
 }
 
 void DiskThreads::Serve(const std::shared_ptr<Shared>& shared, Job job) {
-  std::unique_lock lock(shared->mutex);
+  MutexLock lock(shared->mutex);
   if (!shared->owner) return;
   ++shared->busy;
-  lock.unlock();
+  lock.Unlock();
   Callback done = std::exchange(job, nullptr)();
-  lock.lock();
+  lock.Lock();
   --shared->busy;
   if (!shared->owner) return;
   shared->owner->loop_.Post([shared, done = std::move(done)]() mutable {
@@ -63,10 +63,10 @@ Task<bool> DiskThreads::Drain(Duration timeout, Duration longest) {
 }
 
 void DiskThreads::Stop() {
-  std::unique_lock lock(shared_->mutex);
+  MutexLock lock(shared_->mutex);
   shared_->owner = nullptr;
   const bool idle = shared_->busy == 0;
-  lock.unlock();
+  lock.Unlock();
   try {
     if (!idle && threads_) std::thread([stuck = threads_.release()] { delete stuck; }).detach();
   } catch (const std::system_error& error) {

@@ -13,7 +13,6 @@
 #include <climits>
 #include <cstdlib>
 #include <memory>
-#include <mutex>
 #include <new>
 #include <set>
 #include <shared_mutex>
@@ -22,6 +21,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/mutex.h"
 #include "shoal/shoal.h"
 
 #define NATIVE(type, name) extern "C" JNIEXPORT type JNICALL Java_shoal_Native_##name
@@ -42,7 +42,7 @@ jmethodID make_error = nullptr, gives_up = nullptr;
 
 // Held shared by every call of the library, so that the end of the process can wait for them.
 std::shared_timed_mutex calls;
-std::mutex clients_mutex;
+shoal::Mutex clients_mutex;
 std::set<shoal_fs*> clients;
 
 // Asks Java whether the library call that this thread waits for should be cancelled. Releases `calls` meanwhile: when
@@ -238,7 +238,7 @@ NATIVE(jlong, connect)(JNIEnv* env, jclass, jobjectArray words) {
       // Register only after connecting. Exit handlers run in reverse order, so AtExit then runs before the destructors
       // of the statics that the library has created by now.
       [[maybe_unused]] static const int registered = std::atexit(AtExit);
-      const std::lock_guard lock(clients_mutex);
+      const shoal::MutexLock lock(clients_mutex);
       clients.insert(fs);
     }
     return reinterpret_cast<jlong>(fs);
@@ -248,7 +248,7 @@ NATIVE(jlong, connect)(JNIEnv* env, jclass, jobjectArray words) {
 NATIVE(void, disconnect)(JNIEnv* env, jclass, jlong fs) {
   Call(env, [&] {
     {
-      const std::lock_guard lock(clients_mutex);
+      const shoal::MutexLock lock(clients_mutex);
       clients.erase(Fs(fs));
     }
     Check(env, Use(shoal_disconnect, Fs(fs)));

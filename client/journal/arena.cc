@@ -93,14 +93,14 @@ Status Arena::MapNext() {
 }
 
 std::vector<Arena::Slab*> Arena::All() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<Slab*> all;
   for (Slab& slab : slabs_) all.push_back(&slab);
   return all;
 }
 
 Arena::Slab* Arena::Take(bool warm) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (warm_.empty() && cold_.empty()) {
     if (!fd_ || !Grow()) return nullptr;
     for (size_t i = 1; i <= kSegmentSlabs; ++i) cold_.push_back(&slabs_[slabs_.size() - i]);
@@ -121,7 +121,7 @@ Arena::Slab* Arena::Take(bool warm) {
 }
 
 void Arena::Give(Slab* slab) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (slab->idle < kIdleTicks) warm_.push_back(slab);
   else warm_.push_front(slab);
 }
@@ -137,7 +137,7 @@ Buffer Arena::Lend(Slab* slab) {
 }
 
 uint64_t Arena::PositionOf(const uint8_t* bytes) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (size_t i = 0; i < segments_.size(); ++i) {
     const uintptr_t at = reinterpret_cast<uintptr_t>(bytes) - reinterpret_cast<uintptr_t>(segments_[i]);
     if (at < kSegmentBytes) return i * kSegmentBytes + at;
@@ -148,12 +148,12 @@ uint64_t Arena::PositionOf(const uint8_t* bytes) {
 Arena::Slab* Arena::SlabAt(const uint8_t* bytes) {
   const uint64_t position = PositionOf(bytes);
   const size_t index = position / kSegmentBytes * kSegmentSlabs + position % kSegmentBytes / kSlabBytes;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return index < slabs_.size() && slabs_[index].bytes == bytes ? &slabs_[index] : nullptr;
 }
 
 void Arena::Tick() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (Slab* slab : warm_) ++slab->idle;
   for (int i = 0; fd_ && i < kPunchedAtOnce && !warm_.empty() && warm_.front()->idle >= kIdleTicks; ++i) {
     const auto start = static_cast<off_t>(warm_.front()->position);
@@ -165,7 +165,7 @@ void Arena::Tick() {
 }
 
 void Arena::Detach() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (size_t i = 0; fd_ && i < segments_.size(); ++i) {
     CHECK(mmap(segments_[i], kSegmentBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_FIXED | MAP_NORESERVE, fd_.get(),
                static_cast<off_t>(i * kSegmentBytes)) != MAP_FAILED);

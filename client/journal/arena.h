@@ -3,12 +3,12 @@
 
 #include <deque>
 #include <memory>
-#include <mutex>
 #include <vector>
 
 #include "client/journal/records.h"
 #include "common/base/buffer.h"
 #include "common/base/limits.h"
+#include "common/base/mutex.h"
 #include "common/base/result.h"
 #include "common/os/descriptor.h"
 
@@ -67,13 +67,14 @@ class Arena : public std::enable_shared_from_this<Arena> {
   Status Grow();
   Status MapNext();
 
-  std::mutex mutex_;
+  Mutex mutex_;
   Descriptor fd_;  // the journal's file; unset after Detach
   JournalHead* head_ = nullptr;
   std::vector<uint8_t*> segments_;
   std::deque<Slab> slabs_;
-  std::deque<Slab*> warm_;   // free slabs that may still have pages, the most recently used last
-  std::vector<Slab*> cold_;  // free, without pages
+  // Free slabs that may still have pages, the most recently used last.
+  std::deque<Slab*> warm_ SHOAL_GUARDED_BY(mutex_);
+  std::vector<Slab*> cold_ SHOAL_GUARDED_BY(mutex_);  // free, without pages
 };
 
 }  // namespace shoal::client

@@ -53,7 +53,7 @@ Status CopyCall::RunWatched() {
 }
 
 void CopyCall::NoteProgress() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!copier_) return;
   const CopyProgress done = copier_->progress();
   work_.files = done.files + done.directories;
@@ -64,14 +64,13 @@ bool CopyCall::Copy(const Node& source, const Spot& spot, CopyOptions options, c
   options.recursive = options.all_directories = options.lenient = true;
   options.jobs = api_internal::kFilesAtOnce;
   Copier copier(*this, *tree_, *tree_, options, mark, stop_);
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   copier_ = &copier;
-  lock.unlock();
+  lock.Unlock();
   const AtExit forget{[&] {
     NoteProgress();
-    lock.lock();
+    const MutexLock forgetting(mutex_);
     copier_ = nullptr;
-    lock.unlock();
   }};
   copier.Copy(source, {std::make_shared<const Node>(spot.directory), spot.name});
   return copier.Finish();
@@ -88,7 +87,7 @@ Status CopyCall::CopyAnew(const Node& source, const Spot& spot, CopyOptions opti
 }
 
 void CopyCall::Failed(const std::string& path, const Error& error) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!EndsAll(error)) return work_.AddFailure(PathBelow(tops_, path), error);
   if (fatal_) fatal_ = Fail(error);
   stop_ = true;

@@ -4,6 +4,7 @@
 #include "client/trees/copier.h"
 #include "client/trees/remote_tree.h"
 #include "client/trees/tree_work.h"
+#include "common/base/mutex.h"
 
 namespace shoal::trees {
 
@@ -36,14 +37,14 @@ class CopyCall : public CopyListener, public std::enable_shared_from_this<CopyCa
   const std::shared_ptr<api_internal::Shared> shared_;
   const std::unique_ptr<FileTree> tree_;
   std::atomic<bool> stop_{false};
-  std::mutex mutex_;  // guards the fields below while the Copier runs
+  Mutex mutex_;  // guards the fields below while the Copier runs
   api_internal::TreeWork work_;
 
  private:
   Status RunWatched();
   void NoteProgress();
 
-  const Copier* copier_ = nullptr;
+  const Copier* copier_ SHOAL_GUARDED_BY(mutex_) = nullptr;
   std::vector<std::string> tops_;  // root paths of the copy and its source; failures are reported relative to them
   Status fatal_;
 };

@@ -59,7 +59,7 @@ Status LibraryCopy::CheckTarget(const Node& source, const Spot& spot, const std:
 
 void LibraryCopy::Failed(const std::string&, const Error& error) {
   const bool ends = EndsAll(error);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!first_error_ || (ends && !stop_)) first_error_ = error;
   ++errors_;
   if (ends) stop_ = true;

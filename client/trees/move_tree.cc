@@ -50,7 +50,7 @@ class TreeMove final : public CopyCall {
   std::deque<Original> originals_;               // each entry comes after its parent directory
   std::unordered_map<InodeId, TreePath> paths_;  // paths of the directories in originals_
   // Originals whose replica count differs from their directory's; guarded by mutex_.
-  std::unordered_set<InodeId> own_copies_;
+  std::unordered_set<InodeId> own_copies_ SHOAL_GUARDED_BY(mutex_);
 };
 
 Status TreeMove::Run() {
@@ -89,14 +89,14 @@ void TreeMove::Listed(const Node& directory, const Node& source) {
   originals_.push_back({directory.attr.inode, source.Name(), path, source.attr});
   if (source.IsDirectory()) paths_[source.attr.inode] = path;
   const uint32_t inherited = directory.attr.copies ? directory.attr.copies : default_copies_;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (source.attr.copies != 0 && source.attr.copies != inherited) own_copies_.insert(source.attr.inode);
 }
 
 // If the original's replica count differs from its directory's, gives the copy that count, as a rename would keep it. A
 // failure is ignored: a copy with the directory's count is better than a failed move.
 void TreeMove::Made(const Node& source, const Node& copy) {
-  if (const std::lock_guard lock(mutex_); !own_copies_.contains(source.attr.inode)) return;
+  if (const MutexLock lock(mutex_); !own_copies_.contains(source.attr.inode)) return;
   pb::SetCopiesRequest request;
   request.set_inode(copy.attr.inode.value);
   request.set_copies(source.attr.copies);
