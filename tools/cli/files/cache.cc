@@ -3,12 +3,11 @@
 #include <fmt/format.h>
 #include <sys/ioctl.h>
 
-#include <condition_variable>
 #include <cstring>
-#include <mutex>
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "common/base/mutex.h"
 #include "common/base/work_queue.h"
 #include "common/report/values.h"
 #include "tools/cli/ask_mount.h"
@@ -66,7 +65,11 @@ class CacheWalk : public TreeVisitor {
   Sums Run(FileTree& tree, const Node& top) {
     device_ = top.device;
     WalkTree(tree, top, *this);
-    for (std::unique_lock lock(mutex_); !idle_.wait_for(lock, 200ms, [this] { return left_ == 0; });) ShowProgress();
+    for (MutexLock lock(mutex_); left_ != 0;) {
+      const auto deadline = CondVar::After(200ms);
+      while (left_ != 0 && idle_.WaitUntil(lock, deadline)) continue;
+      if (left_ != 0) ShowProgress();
+    }
     pool_.WaitUntilIdle();
     return sums_;
   }
@@ -78,7 +81,7 @@ class CacheWalk : public TreeVisitor {
     const uint64_t share = action_ == CacheCall::kWarm || action_ == CacheCall::kVerify ? kReadShare : kIndexShare;
     const uint64_t size = node.attr.size;
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       ++sums_.files;
       sums_.bytes += size;
       left_ += (size + share - 1) / share;
@@ -86,14 +89,14 @@ class CacheWalk : public TreeVisitor {
     for (uint64_t begin = 0; begin < size; begin += share) {
       pool_.PushWhenRoom([this, path = node.path.Text(), flags = above ? O_NOFOLLOW : 0, begin,
                           end = std::min(size, begin + share)] { Work(path, flags, begin, end); });
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       ShowProgress();
     }
     return true;
   }
   void Leave(const Node*, const Node&, uint64_t) override {}
   void CannotList(const Node& directory, const Error& error) override {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     AddError(directory.path.Text(), Why(error));
   }
 
@@ -110,25 +113,25 @@ class CacheWalk : public TreeVisitor {
       call.began_ns = began_ns_;
       if ((error = CallCache(file, call)) != 0 || call.end <= at) break;
       const uint64_t step = std::min(call.end, end) - std::exchange(at, std::min(call.end, end));
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       sums_.done += step;
       sums_.cached += std::min(call.cached, step);
       sums_.fetched += call.fetched;
       if (call.trouble[0]) sums_.trouble = call.trouble;
     }
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     // If the loop stopped early because the file shrank or was deleted, subtract the unprocessed bytes from the total.
     if (error == 0 || error == ENOENT) sums_.bytes -= end - at;
     else AddError(path, std::strerror(error));
-    if (--left_ == 0) idle_.notify_all();
+    if (--left_ == 0) idle_.NotifyAll();
   }
 
-  void AddError(const std::string& path, std::string why) {
+  void AddError(const std::string& path, std::string why) SHOAL_REQUIRES(mutex_) {
     if (!sums_.errors.empty() && sums_.errors.back().first == path) return;
     if (++sums_.failed <= kMostCacheErrors) sums_.errors.emplace_back(path, std::move(why));
   }
 
-  void ShowProgress() {
+  void ShowProgress() SHOAL_REQUIRES(mutex_) {
     if (!progress_.shown()) return;
     progress_.Show(
         fmt::format("{} of {} in {}", FormatSize(sums_.done), FormatSize(sums_.bytes), Count(sums_.files, "file")));
@@ -139,10 +142,10 @@ class CacheWalk : public TreeVisitor {
   ProgressLine& progress_;
   uint64_t device_ = 0;
   std::set<InodeId> linked_;
-  std::mutex mutex_;  // guards `sums_` and `left_`
-  std::condition_variable idle_;
+  Mutex mutex_;  // guards `sums_` and `left_`
+  CondVar idle_;
   Sums sums_;
-  uint64_t left_ = 0;
+  uint64_t left_ SHOAL_GUARDED_BY(mutex_) = 0;
   WorkQueue pool_{"cache", kCacheThreads};
 };
 

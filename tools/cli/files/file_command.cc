@@ -84,7 +84,7 @@ std::expected<std::vector<Named>, Failure> FileCommand::Expand(const std::vector
 // ---- output ----
 
 void FileCommand::Complain(const std::string& path, ErrorCode code, const std::string& message) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   errors_.push_back({{"path", path}, {"code", std::string(ErrorName(code))}, {"message", message}});
   if (command_.json()) return;
   progress_.Clear();
@@ -98,7 +98,7 @@ void FileCommand::Complain(const std::string& what, const std::string& path, con
 }
 
 void FileCommand::Warn(const std::string& message) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (command_.json()) return;
   progress_.Clear();
   fmt::print(stderr, "shoal {}: {}\n", command_.verb(), Printable(message));
@@ -111,7 +111,7 @@ void FileCommand::Print(std::string_view name, char end) {
 }
 
 void FileCommand::ShowProgress(const std::string& text) {
-  std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   progress_.Show(text);
 }
 

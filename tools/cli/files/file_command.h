@@ -4,13 +4,13 @@
 #include <cstdio>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "common/base/mutex.h"
 #include "tools/cli/cluster_command.h"
 #include "tools/cli/files/place.h"
 #include "tools/cli/files/tree.h"
@@ -76,7 +76,7 @@ class FileCommand {
   // cluster share one FileTree.
   std::map<std::string, std::shared_ptr<FileTree>> clusters_;
   const bool at_terminal_;
-  std::mutex mutex_;  // guards what follows
+  Mutex mutex_;  // guards what follows
   ProgressLine progress_;
   nlohmann::ordered_json errors_ = nlohmann::ordered_json::array();
 };
