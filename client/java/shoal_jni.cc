@@ -43,7 +43,7 @@ jmethodID make_error = nullptr, gives_up = nullptr;
 // Held shared by every call of the library, so that the end of the process can wait for them.
 std::shared_timed_mutex calls;
 shoal::Mutex clients_mutex;
-std::set<shoal_fs*> clients;
+std::set<shoal_fs*> clients SHOAL_GUARDED_BY(clients_mutex);
 
 // Asks Java whether the library call that this thread waits for should be cancelled. Releases `calls` meanwhile: when
 // the JVM exits, a thread that enters Java blocks for ever, and AtExit needs the lock.
@@ -83,6 +83,7 @@ void AtExit() {
   // Two seconds are enough: a thread that waits for a server releases the lock each time it calls IsInterrupted.
   if (!calls.try_lock_for(2s)) return;
   shoal_watch_calls(nullptr, nullptr);
+  const shoal::MutexLock lock(clients_mutex);
   for (shoal_fs* fs : clients) shoal_disconnect(fs);
 }
 
