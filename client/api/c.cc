@@ -181,11 +181,12 @@ int shoal_options_set(shoal_options* options, const char* name, const char* valu
   return Catching(-1, [&] {
     if (!options || !name || !value) return Refuse("an argument is NULL");
     const std::optional<bool> set = shoal::c_api::SetOption(*options, name, value);
+    if (!set) return Refuse(("there is no option '" + std::string(name) + "'").c_str());
+    if (!*set) return Refuse(("'" + std::string(value) + "' is no value for the option '" + name + "'").c_str());
     const std::string_view what = name;
     options->connects |= what != "root" && what != "uid" && what != "gid" && what != "groups" &&
                          what != "flush_on_close" && what != "atime";
-    if (!set) return Refuse(("there is no option '" + std::string(name) + "'").c_str());
-    return *set ? 0 : Refuse(("'" + std::string(value) + "' is no value for the option '" + name + "'").c_str());
+    return 0;
   });
 }
 
@@ -329,8 +330,10 @@ off_t shoal_seek_hole(shoal_file* file, off_t offset) {
 ssize_t shoal_copy_range(shoal_file* from, off_t from_offset, shoal_file* to, off_t to_offset, size_t size) {
   return With<ssize_t>(from, -1, [&]() -> ssize_t {
     if (!to || from_offset < 0 || to_offset < 0) return Refuse("an offset is negative, or there is no file to copy to");
-    return shoal::c_api::ReportSize(
-        from->file.CopyRange(static_cast<uint64_t>(from_offset), to->file, static_cast<uint64_t>(to_offset), size));
+    return With<ssize_t>(to, -1, [&]() -> ssize_t {
+      return shoal::c_api::ReportSize(
+          from->file.CopyRange(static_cast<uint64_t>(from_offset), to->file, static_cast<uint64_t>(to_offset), size));
+    });
   });
 }
 

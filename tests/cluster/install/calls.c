@@ -171,6 +171,7 @@ static void beyond(shoal_fs* fs) {
   shoal_options* options = shoal_options_new();
   EXPECT(shoal_options_set(options, "root", "/c") == 0 && shoal_options_set(options, "uid", "12345") == 0);
   EXPECT(shoal_options_set(options, "flush_on_close", "0") == 0);
+  FAILS(shoal_options_set(options, "mistyped", "1"), EINVAL);
   shoal_fs* below = shoal_share(fs, options);
   EXPECT(below);
   FAILS(shoal_open(below, "/ranges", O_RDONLY, 0), EACCES);
@@ -364,6 +365,9 @@ static void forks(shoal_fs* fs, const char* config) {
     FAILS(shoal_close(file), ENOTCONN);
     FAILS(shoal_disconnect(fs), ENOTCONN);
     fs = connect_to(config);
+    shoal_file* own = shoal_open(fs, "/c/file", O_RDONLY, 0);
+    FAILS(shoal_copy_range(own, 0, file, 0, 1), ENOTCONN);
+    EXPECT(shoal_close(own) == 0);
     EXPECT(shoal_stat(fs, "/c/file", &stat) == 0 && shoal_disconnect(fs) == 0);
     exit(0);
   }
