@@ -242,15 +242,15 @@ public final class Client implements AutoCloseable {
 
     private int[] identity() {
         int[] process = Native.identity(null);
-        if (!options.containsKey("uid") && !options.containsKey("gid") && !options.containsKey("groups")) {
-            return process;
+        process[1] = Integer.parseUnsignedInt(options.getOrDefault("gid", Integer.toUnsignedString(process[1])));
+        if (!options.containsKey("uid") && !options.containsKey("groups")) {
+            return process; // the library keeps the process's supplementary groups too
         }
         String groups = options.getOrDefault("groups", "");
         int[] further = Arrays.stream(groups.split(",")).map(String::strip).filter(word -> !word.isEmpty())
                 .mapToInt(Integer::parseUnsignedInt).toArray();
         int[] all = Arrays.copyOf(process, 2 + further.length);
         all[0] = Integer.parseUnsignedInt(options.getOrDefault("uid", Integer.toUnsignedString(process[0])));
-        all[1] = Integer.parseUnsignedInt(options.getOrDefault("gid", Integer.toUnsignedString(process[1])));
         System.arraycopy(further, 0, all, 2, further.length);
         return all;
     }

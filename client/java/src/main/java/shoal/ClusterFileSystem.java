@@ -109,6 +109,6 @@ final class ClusterFileSystem extends FileSystem {
 
     @Override
     public WatchService newWatchService() {
-        throw new UnsupportedOperationException("the servers don't tell of changes");
+        throw new UnsupportedOperationException("WatchService is not supported; see 'shoal watch --help' for change feeds");
     }
 }

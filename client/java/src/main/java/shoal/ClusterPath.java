@@ -256,7 +256,7 @@ final class ClusterPath implements Path {
 
     @Override
     public WatchKey register(WatchService watcher, WatchEvent.Kind<?>[] events, WatchEvent.Modifier... modifiers) {
-        throw new UnsupportedOperationException("the servers don't tell of changes");
+        throw new UnsupportedOperationException("WatchService is not supported; see 'shoal watch --help' for change feeds");
     }
 
     @Override

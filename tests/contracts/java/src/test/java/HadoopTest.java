@@ -235,4 +235,14 @@ public class HadoopTest {
             return null;
         });
     }
+
+    @Test
+    public void everyOptionReachesTheLibrary() {
+        for (String option : new String[] {"flush_on_close", "atime", "cache_size"}) {
+            Configuration wrong = new Configuration(conf);
+            wrong.set("fs.shoal." + option, "nonsense");
+            Exception error = assertThrows(Exception.class, () -> FileSystem.newInstance(URI.create("shoal:/"), wrong));
+            assertTrue(error.getMessage(), error.getMessage().contains(option));
+        }
+    }
 }

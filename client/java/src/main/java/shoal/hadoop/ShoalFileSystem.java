@@ -66,7 +66,7 @@ import shoal.Users;
  */
 public class ShoalFileSystem extends FileSystem {
     private static final List<String> SETTINGS = List.of("meta", "config", "key", "name", "root", "timeout", "write_memory",
-            "read_ahead", "uid", "gid", "groups", "atime");
+            "read_ahead", "uid", "gid", "groups", "flush_on_close", "atime", "cache", "cache_size");
     private static final long CHUNK = 64 << 20;
     private static final int BUFFER = 64 << 10;
     private static final int EINVAL = 22;
