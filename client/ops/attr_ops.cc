@@ -130,6 +130,10 @@ Task<Result<std::string>> Engine::GetXattr(const Cred& cred, InodeId inode, std:
 Task<Status> CheckFlags(Engine& engine, const Attr* known, InodeId inode, const Cred& cred, uint32_t forbidden) {
   if (known && IsUnrestricted(*known)) co_return Status{};
   Result<std::string> value = co_await engine.GetXattr(cred, inode, kFlagsXattr);
+  // Other errors mean that the file has no flags, or that an older metaserver knows none.
+  const ErrorCode code = value ? ErrorCode::kOk : value.error().code;
+  if (code == ErrorCode::kTimeout || code == ErrorCode::kIo || code == ErrorCode::kCorrupt)
+    co_return Fail(std::move(value).error());
   const uint32_t flags = value ? ParseFlags(*value).value_or(0) : 0;
   if (!(flags & forbidden)) co_return Status{};
   co_return Fail(ErrorCode::kNotPermitted, "the file is immutable or append-only");

@@ -821,6 +821,18 @@ TEST(ClientData, AMappingMakesNoFileLongerAndNoneComeBack) {
   EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
 }
 
+TEST(ClientFlags, NoHoleIsPunchedIfTheFlagsCannotBeRead) {
+  FakeCluster c;
+  c.Start();
+  HandlePtr file = c.Create(O_RDWR);
+  c.Recall(file->inode());
+  c.meta.SetHook(pb::GET_XATTR, AnswerError(ErrorCode::kIo));
+  const Status punched = c.Run(c.engine->Fallocate(*file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, 4096));
+  ASSERT_FALSE(punched);
+  EXPECT_EQ(punched.error().code, ErrorCode::kIo);
+  EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
+}
+
 // Overwritten blocks change nothing at the metaserver: it is asked while the chain is at work, and what others have
 // written and not synced is synced all the same.
 TEST(ClientData, FdatasyncOfOverwrittenBlocksAsksBesideTheWrite) {

@@ -221,6 +221,9 @@ class FakeMeta : public FakeServer {
       }
       r.Answer(response);
     });
+    Serve<pb::GetXattrRequest>(pb::GET_XATTR, [](Request r, const pb::GetXattrRequest&) {
+      r.AnswerError({ErrorCode::kNoData, ""});
+    });
     Serve<pb::AcquireLeaseRequest>(pb::ACQUIRE_LEASE, [this](Request r, pb::AcquireLeaseRequest m) {
       pb::AcquireLeaseResponse response;
       *response.mutable_attr() = attrs[m.inode()];
