@@ -242,7 +242,7 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
 void RequestSender::Keep(pb::Method method, const google::protobuf::MessageLite& request, const Reply& reply) {
   const bool first = unsynced_.empty();
   unsynced_.Keep(reply.txn, method, request, reply.message.view());
-  keep_alive_.UnsyncedHasGrown(first);
+  if (!unsynced_.empty()) keep_alive_.UnsyncedHasGrown(first);  // a change that is durable already is not kept
 }
 
 }  // namespace shoal::client

@@ -821,6 +821,18 @@ TEST(ClientData, AMappingMakesNoFileLongerAndNoneComeBack) {
   EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
 }
 
+// The fake metaserver reports each change as durable at once.
+TEST(ClientKeepAlive, IsNotPostponedByChangesThatAreDurable) {
+  FakeCluster c;
+  c.meta.timeout_ms = 3000;
+  c.Start();
+  const int before = c.meta.Count(pb::KEEP_ALIVE);
+  EXPECT_TRUE(test::Eventually([&] {
+    (void)c.Run(c.engine->Rename(c.cred, kRootInode, "f", kRootInode, "g", 0));
+    return c.meta.Count(pb::KEEP_ALIVE) > before + 1;
+  }));
+}
+
 TEST(ClientFlags, NoHoleIsPunchedIfTheFlagsCannotBeRead) {
   FakeCluster c;
   c.Start();

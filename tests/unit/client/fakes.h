@@ -170,7 +170,7 @@ class FakeMeta : public FakeServer {
       pb::OpenSessionResponse response;
       response.set_resumed(m.session() != 0 && !forget_sessions);
       response.set_session(response.resumed() ? m.session() : 7 + sessions.size());
-      response.set_timeout_ms(30000);
+      response.set_timeout_ms(timeout_ms);
       response.set_slots(slots);
       response.set_cluster_uuid("test");
       r.Answer(response);
@@ -310,6 +310,7 @@ class FakeMeta : public FakeServer {
   // On the loop.
   std::map<uint64_t, pb::Attr> attrs;
   std::map<std::string, uint64_t> names;
+  uint32_t timeout_ms = 30000;  // the session timeout that clients are given
   bool spacious = true;
   uint32_t slots = 8;
   bool drops_head = true;  // of a chunk that is reported by its writer
