@@ -52,7 +52,10 @@ std::vector<AttributeStep> StepsToCopy(const Attributes& original, const Attribu
   if (keeps_group && from.gid != to.gid) change.gid = from.gid;
   std::vector<AttributeStep> steps = XattrSteps(original, copy, caller, keep, change.uid || change.gid);
   if (!steps.empty()) {  // set the owner before the extended attributes, as the ACL is meant for the new owner
-    if (caller.uid != 0 && !(to.mode & S_IWUSR)) change.mode = (to.mode & 01777) | S_IWUSR;
+    // The final mode is set last, so until then the new group must not get the rights that the old group had.
+    const uint32_t revoked = change.gid && !S_ISLNK(from.mode) ? to.mode & ~from.mode & S_IRWXG : 0;
+    const uint32_t needed = caller.uid != 0 ? S_IWUSR & ~to.mode : 0;
+    if (revoked || needed) change.mode = (to.mode & 01777 & ~revoked) | needed;
     if (change.uid || change.gid || change.mode) steps.insert(steps.begin(), {.change = std::exchange(change, {})});
   }
   // If the copy has another owner or group, the set-ID bits would grant somebody else's rights, so clear them.

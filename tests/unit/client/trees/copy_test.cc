@@ -36,5 +36,13 @@ TEST(CopiedAttributes, TheGroupComesBeforeWhatLetsItIn) {
   EXPECT_EQ(StepsToCopy(original, copy, caller, client::Keep::kWithoutOwner).back().change.mode, 0640u);
 }
 
+TEST(CopiedAttributes, TheNewGroupNeverHasTheRightsOfTheOld) {
+  const client::Attributes original{{.mode = S_IFREG | 0600, .uid = 7, .gid = 9}, {{"user.note", "text"}}};
+  const client::Attributes changed{{.mode = S_IFREG | 0660, .uid = 7, .gid = 7}, {}};
+  const auto steps = StepsToCopy(original, changed, {.uid = 7, .gid = 7, .groups = {9}}, client::Keep::kAll);
+  EXPECT_EQ(steps.at(0).change.gid, 9U);
+  EXPECT_EQ(steps.at(0).change.mode, 0600U);
+}
+
 }  // namespace
 }  // namespace shoal
