@@ -41,7 +41,9 @@ Leases::Leases(const CoreContext& context, Sessions& sessions, HandIn& hand_in)
       recalls_(env_.metrics.counter("shoal_metaserver_lease_recalls_total", "Leases recalled from clients")),
       evictions_(env_.metrics.counter("shoal_metaserver_lease_evictions_total",
                                       "Sessions closed because they did not return a lease in time")),
-      leases_gauge_(env_.metrics.gauge("shoal_metaserver_leased_inodes", "Inodes that clients hold leases on")) {}
+      leases_gauge_(env_.metrics.gauge("shoal_metaserver_leased_inodes", "Inodes that clients hold leases on")) {
+  sessions_.OnTick([this] { leases_gauge_.Set(static_cast<int64_t>(table_.inodes())); });
+}
 
 Leases::~Leases() { *alive_ = false; }
 
@@ -604,7 +606,6 @@ void Leases::SessionEnded(SessionId session) {
   left_.erase(session);
   std::erase_if(refused_, [session](const auto& entry) { return entry.second == session; });
   table_.DropSession(session);
-  leases_gauge_.Set(static_cast<int64_t>(table_.inodes()));
   for (auto it = asked_.lower_bound({session, InodeId()}); it != asked_.end() && it->first.first == session;)
     EndAsking((it++)->first);
 }

@@ -114,6 +114,7 @@ void Sessions::Tick() {
   orphans_gauge_.Set(static_cast<int64_t>(orphans_.size()));
   unsynced_gauge_.Set(static_cast<int64_t>(commit_.unsynced_operations()));
   unsynced_bytes_gauge_.Set(static_cast<int64_t>(commit_.unsynced_bytes()));
+  if (on_tick_) on_tick_();
   std::vector<SessionId> expired;
   for (auto& [id, session] : all()) {
     session->last_seen = std::min<SteadyTime>(session->last_seen + stall, now);

@@ -46,6 +46,8 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   void OnLapsing(std::function<Task<void>(SessionId)> callback) { on_lapsing_ = std::move(callback); }
   // Called when one no longer has a file open for writing, at the latest with its last close.
   void OnClosed(std::function<void(SessionId, InodeId)> callback) { on_closed_.push_back(std::move(callback)); }
+  // Called periodically, to update gauges.
+  void OnTick(std::function<void()> callback) { on_tick_ = std::move(callback); }
 
   // A live session or null.
   Session* Find(SessionId id) const { return table_.Find(id); }
@@ -137,6 +139,7 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   SessionTable& table_;
   std::vector<std::function<void(SessionId)>> on_gone_, on_loaded_, on_back_, on_ended_;
   std::function<Task<void>(SessionId)> on_lapsing_;
+  std::function<void()> on_tick_;
   std::vector<std::function<void(SessionId, InodeId)>> on_closed_;
   std::unordered_set<SessionId> lapsed_;
   std::unordered_set<InodeId> orphans_;

@@ -251,6 +251,12 @@ TEST_F(ClientEarly, AFileThatIsReadStaysWhileItIsOpen) {
   EXPECT_TRUE(test::Eventually([&] { return orphans() == 0; }));
 }
 
+TEST_F(ClientEarly, TheGaugeOfLeasesFollowsAClientThatStays) {
+  const auto leased = [&] { return cluster.meta().metrics().gauge("shoal_metaserver_leased_inodes", "").value(); };
+  for (int i = 0; i < 10; ++i) one.Close(one.Create(std::to_string(i), directory));
+  EXPECT_TRUE(test::Eventually([&] { return leased() >= 10; }));
+}
+
 // Where chunks were is forgotten with them.
 TEST_F(ClientEarly, WhatWasCutOffIsNotReadAgain) {
   Engine& e = one.engine();
