@@ -55,20 +55,24 @@ unsigned long FlagsOf(const struct statvfs& st) {
   return flags;
 }
 
-// Changes the flags that belong to the superblock, and so to all mounts of the file system, where `now` differs from
-// `wanted`.
-Status RemountWhole(const std::string& dir, unsigned long now, unsigned long wanted) {
-  const char* word = nullptr;
-  // mount(2) with MS_RDONLY makes both the mount and the superblock read-only.
-  if ((now & ~wanted) & MS_RDONLY) word = "rw";
-  else if ((now ^ wanted) & MS_SYNCHRONOUS) word = wanted & MS_SYNCHRONOUS ? "sync" : "async";
-  if (!word) return {};
+Status SetSuperblockFlag(const std::string& dir, const char* word) {
   const Descriptor whole(fspick(AT_FDCWD, dir.c_str(), FSPICK_CLOEXEC | FSPICK_NO_AUTOMOUNT));
   if (whole && fsconfig(whole.get(), FSCONFIG_SET_FLAG, word, nullptr, 0) == 0 &&
       fsconfig(whole.get(), FSCONFIG_CMD_RECONFIGURE, nullptr, nullptr, 0) == 0) {
     return {};
   }
   return Fail(ErrnoError(errno, "cannot remount " + dir + " with " + word));
+}
+
+// Changes the flags that belong to the superblock, and so to all mounts of the file system, where `now` differs from
+// `wanted`.
+Status RemountWhole(const std::string& dir, unsigned long now, unsigned long wanted) {
+  // mount(2) with MS_RDONLY makes both the mount and the superblock read-only.
+  if ((now & ~wanted) & MS_RDONLY) {
+    TRY(SetSuperblockFlag(dir, "rw"));
+  }
+  if (!((now ^ wanted) & MS_SYNCHRONOUS)) return {};
+  return SetSuperblockFlag(dir, wanted & MS_SYNCHRONOUS ? "sync" : "async");
 }
 
 }  // namespace

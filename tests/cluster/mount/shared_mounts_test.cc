@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <fstream>
@@ -126,6 +127,14 @@ TEST_F(SharedMounts, FromFstab) {
   EXPECT_NE(access(place.c_str(), W_OK), 0);
   EXPECT_EQ(Shell("umount '" + place + "'").exit, 0) << "and only once";
   EXPECT_FALSE(Shell("mountpoint '" + place + "'").exit == 0);
+}
+
+TEST_F(SharedMounts, ARemountChangesSeveralFlagsOfTheSuperblock) {
+  const std::string at = Mount("", "ro");
+  ASSERT_EQ(cluster_->Shoal({"mount", "-o", "remount,rw,sync", at}).exit, 0);
+  struct statvfs st;
+  ASSERT_EQ(statvfs(at.c_str(), &st), 0);
+  EXPECT_EQ(st.f_flag & (ST_RDONLY | ST_SYNCHRONOUS), ST_SYNCHRONOUS);
 }
 
 TEST_F(SharedMounts, AServerThatDoesNotSyncIsNoLossOfData) {
