@@ -104,7 +104,8 @@ Status ApplyValue(std::string_view option, std::string_view name, std::string_vi
     if (error != std::errc() || (unit != "" && unit != "KiB" && unit != "MiB") || kib > (1u << 20)) {
       return BadOption(option, "needs a size, such as 4096KiB or 4MiB");
     }
-    options.read_ahead_kib = unit == "MiB" ? kib * 1024 : kib;
+    // The kernel takes the size as 32 bits of bytes.
+    options.read_ahead_kib = std::min(unit == "MiB" ? kib * 1024 : kib, UINT32_MAX / 1024);
   } else if (name == "threads") {
     auto [end, error] = std::from_chars(value.begin(), value.end(), options.threads);
     if (error != std::errc() || end != value.end() || options.threads > client::ClientOptions::kMaxThreads)
@@ -217,8 +218,9 @@ Status ParseMountOptions(std::string_view text, MountOptions& options) {
     if (equals == option.npos && ApplyFlag(name, options)) continue;
     if (IsPassedOver(option)) continue;
     if (equals == option.npos) {
-      for (std::string_view known : {"timeout", "config", "key", "attr_timeout", "entry_timeout", "negative_timeout",
-                                     "read_ahead", "log", "log_level", "pid_file", "threads", "cache", "cache_size"}) {
+      for (std::string_view known :
+           {"timeout", "config", "key", "attr_timeout", "entry_timeout", "negative_timeout", "read_ahead", "log",
+            "log_level", "pid_file", "threads", "cache", "cache_size", "fsname", "http"}) {
         if (name == known) return BadOption(option, "needs a value: " + std::string(name) + "=...");
       }
       return BadOption(option, Unknown(name));

@@ -132,6 +132,14 @@ TEST(MountWords, ErrorsNameTheNearest) {
   }
 }
 
+TEST(MountValues, AreAskedForAndFitTheKernel) {
+  MountOptions options;
+  for (const char* name : {"fsname", "http"})
+    EXPECT_NE(ParseMountOptions(name, options).error().message.find("needs a value"), std::string::npos) << name;
+  ASSERT_TRUE(ParseMountOptions("read_ahead=4096MiB", options));
+  EXPECT_EQ(options.read_ahead_kib, (4U << 20) - 1);
+}
+
 TEST(MountDuration, Units) {
   EXPECT_EQ(ParseMountDuration("30"), Duration(30s));
   EXPECT_EQ(ParseMountDuration("30s"), Duration(30s));
