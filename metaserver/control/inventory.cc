@@ -56,6 +56,7 @@ bool Inventory::IsDue(const ServerEntry& entry) const {
 std::shared_ptr<Inventory::Run> Inventory::Begin(ServerEntry& entry) {
   entry.want_inventory = false;
   entry.inventory_open = true;
+  judge_.Begin(entry.id);
   return runs_[entry.id] = std::make_shared<Run>(Run{entry.id, entry.connection});
 }
 

@@ -72,7 +72,8 @@ Task<Status> InventoryJudge::JudgeBatch(ServerId server, std::span<const pb::Rep
     const ChunkId chunk(replica.chunk());
     const InstanceId instance(replica.instance());
     if (verdicts[i] == Verdict::kKept) {
-      counters_.unknown_replicas.Set(++kept_);
+      ++kept_[server];
+      counters_.unknown_replicas.Add(1);
     } else if (verdicts[i] == Verdict::kAdopted) {
       reconciler_.RecoverSoon(chunk);
     } else if (verdicts[i] == Verdict::kAhead) {

@@ -34,6 +34,8 @@ class InventoryJudge : ChunkContext {
         reconciler_(reconciler),
         unknown_(unknown),
         adopter_(adopter) {}
+  // Call when an inventory of `server` begins. Takes the findings of its last one out of the gauge of unknown replicas.
+  void Begin(ServerId server) { counters_.unknown_replicas.Add(-std::exchange(kept_[server], 0)); }
   // Handles all `differences`, in small batches between which it yields the thread. Returns false if it could not learn
   // whether the server has some of the replicas.
   Task<Result<bool>> JudgeAll(ServerId server, const ReplicaDifferences* differences);
@@ -69,7 +71,7 @@ class InventoryJudge : ChunkContext {
   UnknownReplicas& unknown_;
   Adopter& adopter_;
 
-  int64_t kept_ = 0;  // the number of unexpected replicas that inventories have kept instead of deleting
+  std::map<ServerId, int64_t> kept_;  // how many unexpected replicas the last inventory of each server has kept
 };
 
 }  // namespace shoal::meta

@@ -152,6 +152,8 @@ TEST_P(BothInventories, KeepUnknownReplicasAtBothEndsOfTheIds) {
   });
   CompareAll();
   EXPECT_EQ(counters().unknown_replicas.value(), 3);
+  CompareAll();
+  EXPECT_EQ(counters().unknown_replicas.value(), 3) << "a second inventory finds the same ones";
 }
 
 class RangeInventory : public InventoryFixture {
