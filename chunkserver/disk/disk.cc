@@ -14,10 +14,11 @@
 namespace shoal {
 namespace {
 
-constexpr size_t kWorkLimit = 1024;  // requests waiting for one disk before new ones are refused
+// With this many requests waiting, a disk is overloaded and starts to refuse new ones.
+constexpr size_t kWorkLimit = 1024;
 
-constexpr size_t kCleanedAtOnce = 1024;  // replicas, with each heartbeat
-constexpr size_t kUnreadableFiles = 4;   // in a row: the disk has failed
+constexpr size_t kCleanedAtOnce = 1024;  // most replicas whose dirty flags are cleared in one round
+constexpr size_t kUnreadableFiles = 4;   // this many unreadable replicas in a row mean that the disk has failed
 constexpr Duration kLongSync = 5s;
 
 Status MakeDirectory(Files& files, const std::string& path) {
@@ -44,7 +45,7 @@ Disk::Disk(Files& files, DataDirectory directory, uint64_t reserved_bytes, std::
 Disk::~Disk() { StopThreads(); }
 
 void Disk::StopThreads() {
-  // Work may queue syncs, and syncs may queue more of themselves until the store stops.
+  // Finish the sync queue last, because reads and writes may queue syncs.
   work_->Finish();
   removals_->Finish();
   syncs().Finish();
@@ -59,7 +60,7 @@ Status Disk::MakeDirectories() {
       TRY(MakeDirectory(files_, ReplicaDirectory(ChunkId{i})));
     }
   }
-  // Also when they are there: whoever made them may have been killed before this.
+  // Sync even if the directories already existed: the process that created them may have been killed before its sync.
   return files_.SyncDirectory(path() + "/chunks");
 }
 
@@ -74,7 +75,7 @@ Status Disk::Prepare(const DirectoryIdentity& identity) {
     mark = NextRun(files_, path(), clean);
   } else {
     TRY(MakeDirectories());
-    TRY_ASSIGN(mark, BeginRun(files_, path(), clean));  // with the names that were made here
+    TRY_ASSIGN(mark, BeginRun(files_, path(), clean));  // also makes the directories just created durable
     TRY_ASSIGN(auto unfinished, files_.List(path() + "/tmp"));
     for (const std::string& name : unfinished) {
       TRY(files_.Unlink(path() + "/tmp/" + name));
@@ -135,7 +136,8 @@ Result<std::unique_ptr<DiskFile>> Disk::OpenToWrite(const std::string& file) {
   return files_.Open(file, Files::Mode::kRead);
 }
 
-// In this order: one that is being unpacked has its file before it leaves the pack.
+// Look in the packs (files shared by small replicas) first. A replica that is moving out of a pack gets its own file
+// before it leaves the pack, so this order can't miss it.
 Result<std::unique_ptr<DiskFile>> Disk::OpenReplica(ChunkId chunk, InstanceId instance, bool writes) {
   auto packed = packs_.Open({chunk, instance});
   if (packed || packed.error().code != ErrorCode::kNotFound || packs_.Has({chunk, instance})) return packed;
@@ -154,7 +156,7 @@ Status Disk::AllowPacks() {
   const MutexLock lock(identity_mutex_);
   TRY(MakeDirectory(files_, path() + "/" + kPacksName));
   identity_.packs = true;
-  return WriteIdentity(files_, path(), identity_);  // with the name that was made here
+  return WriteIdentity(files_, path(), identity_);  // also makes the new directory's name durable
 }
 
 Status Disk::AllowParts() {
@@ -171,7 +173,8 @@ Status Disk::SetIdentity(DirectoryIdentity identity) {
   const MutexLock lock(identity_mutex_);
   TRY_ASSIGN(identity.packs, files_.Exists(path() + "/" + kPacksName));
   identity.parts = identity_.parts;
-  TRY(history_.SetIdentity(identity));  // first: where the two differ, the start believes this copy
+  // Update the copy in DIR/history first, because startup believes that copy if it differs from DIR/identity.
+  TRY(history_.SetIdentity(identity));
   identity_ = identity;
   return WriteIdentity(files_, path(), identity);
 }
@@ -205,8 +208,9 @@ void Disk::ProbeIfStalled() {
     const std::string probe = path() + "/tmp/pulse";
     const std::span<const uint8_t> block(kBlock);
     if (const auto file = files_.Open(probe, Files::Mode::kCreate))
-      (void)(*file)->WriteDirect(0, {&block, 1});  // an error is an answer, too
-    (void)files_.Unlink(probe);                    // else by the next start
+      // Ignore the result: even an error shows that the disk does not hang.
+      (void)(*file)->WriteDirect(0, {&block, 1});
+    (void)files_.Unlink(probe);  // if this fails, the next startup removes the file
   });
 }
 
@@ -223,7 +227,7 @@ void Disk::Note(const Error& error) {
   if (error.code != ErrorCode::kIo && error.code != ErrorCode::kReadOnly) return;
   if (error.code == ErrorCode::kReadOnly) read_only_ = true;
   {
-    const MutexLock lock(mutex_);  // so that no report has the failure without its reason
+    const MutexLock lock(mutex_);  // so that Report never shows the failure without its reason
     if (failed_.exchange(true)) return;
     reason_ = error.message;
   }
@@ -275,7 +279,8 @@ void Disk::SyncedSince(const Replica& replica, SteadyTime began) {
 
 void Disk::LoseDirty(const Replica& replica, const Error& why) {
   const MutexLock lock(mutex_);
-  // Of a file that is gone, or another's, the metaserver hears, and others have the writes.
+  // A corrupt or missing file does not fail the next sync of the disk: that problem is reported to the metaserver, and
+  // the chunk's other replicas have the writes.
   const bool lost = dirty_.erase(&replica) > 0 && why.code != ErrorCode::kCorrupt && why.code != ErrorCode::kNoReplica;
   if (lost && !sync_error_) sync_error_ = why;
 }

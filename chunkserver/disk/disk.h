@@ -1,4 +1,4 @@
-// Disk: one data directory, its threads and its space.
+// Disk: one data directory of a chunkserver, with its I/O threads and its accounting of free space.
 #pragma once
 
 #include <algorithm>
@@ -34,18 +34,25 @@
 
 namespace shoal {
 
-// How much of a disk's reserve new data may take.
+// How much of a disk's reserve (the space that is normally left free) a write may use.
 enum class UseReserve {
   kNone,
-  kHalf,  // copies, and forwarded writes, which others have applied already
-  kMost,  // coding, which frees more than it takes; the largest part is more than half of the default reserve
+  // Half of the reserve. Used, for example, for copies of replicas, and for forwarded writes, which other servers have
+  // already applied.
+  kHalf,
+  // All but a sixteenth of the reserve. Used for erasure coding that frees more space than it takes. Half of the
+  // default reserve would be too small for the largest erasure-coded part.
+  kMost,
 };
 
-// A data directory that is open and locked:
-//   DIR/identity, DIR/lock, DIR/run, DIR/intent, DIR/chunks/XX/<chunk>.<instance>, DIR/packs/ (small replicas),
-//   DIR/tmp/ (copies that are not finished), DIR/history, DIR/suspects, DIR/damaged, DIR/index
-// Owner: the ReplicaStore. Any thread unless said. A failure of the disk is kept (failed()), logged and reported by
-// heartbeats; nothing new is placed on it from then on, what it still can read is read.
+// An open and locked data directory. Its main contents are:
+// - DIR/chunks/XX/<chunk>.<instance>: one file per replica;
+// - DIR/packs/: shared files ("packs") that hold small replicas;
+// - DIR/tmp/: unfinished copies of replicas;
+// - bookkeeping files: identity, lock, run, intent, history, suspects, damaged and index.
+//
+// A disk failure is remembered (failed()), logged and reported in heartbeats. A failed disk gets no new replicas, but
+// still serves what it can read. Owned by the ReplicaStore. Methods may be called on any thread unless noted.
 class Disk {
  public:
   Disk(Files& files, DataDirectory directory, uint64_t reserved_bytes, std::unique_ptr<DiskFile> lock);
@@ -54,126 +61,151 @@ class Disk {
   const std::string& path() const { return directory_.path; }
   Files& files() { return files_; }
 
-  // Makes the sub-directories that are missing, begins the run, removes unfinished copies, looks at the space.
-  // `identity`: what its file says. A read-only directory counts as failed, and is only read.
+  // Readies the directory for use: creates missing subdirectories, records the start in DIR/run, removes unfinished
+  // copies and measures the free space. `identity` is the content of DIR/identity. A read-only directory is marked as
+  // failed, and is only read.
   Status Prepare(const DirectoryIdentity& identity);
-  // In place of Prepare, or after it has failed: the directory can't be used. It counts as failed and empty.
+  // Marks the directory as failed, so that the server goes on without it. Call this instead of Prepare, or after
+  // Prepare has failed. The directory then lists no replicas.
   void GiveUp(const Error& why);
-  const std::string& mount() const { return mount_; }  // where its file system is mounted
-  // Its path leads to another directory than the one that was opened, or to none (blocks; on a disk thread).
+  const std::string& mount() const { return mount_; }  // the mount point of the directory's file system
+  // Returns whether path() no longer leads to the directory that was opened, for example after an unmount. Blocks; call
+  // on a disk thread.
   bool WasSwapped();
-  // kIo if none of the directory's own files can be read from the disk (blocks; on a disk thread).
+  // Tests the disk by reading DIR/identity and DIR/history. Returns kIo if both reads fail with an I/O error. Blocks;
+  // call on a disk thread.
   Status ProbeReads();
   History& history() { return history_; }
-  // The replicas that were reported as damaged, so that the next process reports them, too.
+  // Returns the list of replicas with damaged blocks. The list is saved, so that they are reported again after a
+  // restart.
   Suspects& damaged() { return damaged_; }
-  // The replicas whose last writes were completed by Scan.
+  // Returns the replicas whose checksums Scan has corrected, because the server was killed in the middle of a write.
   const std::set<History::Name>& settled() const { return settled_; }
   Run run() const { return run_; }
-  // All replicas were synced, and nothing is written any more: the next start need not doubt any.
+  // Records a clean stop, so that the next startup need not assume that writes were lost. Requires that all replicas
+  // are synced and that no more writes follow.
   Status EndCleanly();
 
   std::string ReplicaDirectory(ChunkId chunk) const;
   std::string ReplicaPath(ChunkId chunk, InstanceId instance) const;
   std::string TemporaryPath(ChunkId chunk, InstanceId instance) const;
 
-  // Packed or not. kNotFound: it has no file.
+  // Opens a replica, whether it has its own file or is in a pack (a file shared by small replicas). Returns kNotFound
+  // if it does not exist.
   Result<std::unique_ptr<DiskFile>> OpenReplica(ChunkId chunk, InstanceId instance, bool writes);
-  // On a file system that became read-only: to be read, at least. The disk counts as failed from then on.
+  // Opens `file` for reading and writing. If the file system has become read-only, marks the disk as failed and opens
+  // the file for reading only.
   Result<std::unique_ptr<DiskFile>> OpenToWrite(const std::string& file);
-  // Packed (true) or not. Not durable.
+  // Deletes a replica from the disk, without syncing. Returns true if it was in a pack (a file shared by small
+  // replicas), and false if it had its own file.
   Result<bool> RemoveReplica(ChunkId chunk, InstanceId instance);
   Packs& packs() { return packs_; }
-  // Makes their directory, and raises the format. Durable when it returns.
+  // Creates DIR/packs for the files that small replicas share, and raises the format number in DIR/identity. Durable on
+  // return.
   Status AllowPacks();
-  // Raises the format, if that was not done: older programs would report parts as bad. Durable when it returns.
+  // Records in DIR/identity that the directory may hold erasure-coded parts. That raises its format number, which locks
+  // out older releases: they would report the parts as bad. Durable on return.
   Status AllowParts();
   bool allows_parts() const { return allows_parts_; }
-  // Durable when it returns; the format stays.
+  // Durably replaces the directory's identity (its server and cluster). Ignores `identity.packs` and `identity.parts`,
+  // so the directory keeps its on-disk format.
   Status SetIdentity(DirectoryIdentity identity);
 
-  // Fills the index, and settles the writes that a killed process left. Once, before any replica is used. May take
-  // long. Gives the replicas whose headers must be read, as neither a slot nor DIR/index shows them sound and of that
-  // cluster.
+  // Lists the disk's replicas into index(), and corrects the checksums of writes that a kill interrupted. Call once,
+  // before any replica is used; it may take long. Returns the replicas whose headers the caller must still read,
+  // because neither DIR/index nor their entry in a pack file shows that they are undamaged and belong to `cluster`.
   Result<std::vector<ReplicaIndex::Name>> Scan(const std::string& cluster = "");
   ReplicaIndex& index() { return index_; }
   const ReplicaIndex& index() const { return index_; }
   IndexFile& index_file() { return index_file_; }
-  uint64_t index_number() const { return index_number_; }  // RunMark::index
+  uint64_t index_number() const { return index_number_; }  // the id that DIR/index must carry to be valid
 
-  // Reads and writes of replicas; syncs beside them, so that writes need not wait for them.
+  // work() queues reads and writes of replicas. syncs() has separate threads, so that writes need not wait for syncs.
   DiskQueue& work() const { return *work_; }
   WorkQueue& syncs() { return work_->syncs(); }
-  // Replicas are removed beside both, and their names made durable together.
+  // Returns the queue that deletes replicas. It has its own thread, and deletions that finish together share syncs.
   WorkQueue& removals() { return *removals_; }
-  const DiskMeter& meter() const { return meter_; }  // of work() and syncs()
+  const DiskMeter& meter() const { return meter_; }  // measures the jobs of work() and syncs()
   NameSync& names() { return names_; }
-  // Finishes what is queued and ends the threads; nothing may be queued after that.
+  // Runs the queued jobs and ends the disk's threads. Nothing may be queued afterwards.
   void StopThreads();
 
-  // Whether `bytes` more fit.
+  // Returns kNoSpace unless `bytes` more bytes fit on the disk. `use` says how much of the reserved space they may
+  // take.
   Status CheckSpace(uint64_t bytes, UseReserve use) const;
-  Status CheckInodes() const;                          // whether a replica can get a file
-  Status CheckInodeFor(const Replica& replica) const;  // the same, if it is packed: it may outgrow its place
+  Status CheckInodes() const;  // returns kNoSpace if no inode is free for a new replica's file
+  // Returns kNoSpace if no inode is free and `replica` shares a file with other small replicas. A write may make it
+  // outgrow that place, and it then needs a file of its own.
+  Status CheckInodeFor(const Replica& replica) const;
   void TookInode() { free_inodes_.fetch_sub(1); }
   void AddUsed(int64_t bytes) { used_.fetch_add(bytes); }
   void AddReplicas(int64_t count) { replicas_.fetch_add(count); }
   uint64_t replicas() const { return static_cast<uint64_t>(std::max<int64_t>(0, replicas_.load())); }
-  // What the writes under way replace.
+  // Returns the file in which an overwrite records its new checksums beforehand, in case the process is killed.
   WriteIntent& intent() { return *intent_; }
   DirectIo& direct_io() { return direct_io_; }
   bool OverwritesInPlace() const { return !pool_.copies_on_write; }
   RecentMisses& misses() { return misses_; }
   Unwritten& unwritten() { return unwritten_; }
-  // Makes all of the file system durable (blocks; on a disk thread). Errors since Prepare are seen, also those of files
-  // that were closed. kNotSupported where that does nothing: sync the files.
+  // Syncs the whole file system (syncfs). Reports write errors since the directory was opened, even those of files that
+  // are closed by now. Returns kNotSupported where syncfs can't be relied on; the caller must then sync each file.
+  // Blocks; call on a disk thread.
   Status SyncFileSystem() { return lock_ ? lock_->SyncFileSystem() : Fail(ErrorCode::kNotSupported); }
-  // Held from before that until its outcome is noted, as only one caller hears of an error. Taken before any other.
+  // Returns the mutex to hold from before SyncFileSystem until its result is recorded, because the kernel reports a
+  // write error to only one caller. Lock it before any other mutex.
   Mutex& sweeping() { return sweeping_; }
-  // Asks the file system, also whether it can still be written (blocks; on a disk thread).
+  // Updates the counts of free bytes and inodes, and tests whether the file system is still writable. Blocks; call on a
+  // disk thread.
   void RefreshSpace();
   pb::DiskReport Report() const;
-  // A healthy disk may need minutes to sync its file system, so Report times only work(). If that is idle beside a
-  // long sync, this gives it a small write, which tells a hung disk from a busy one.
+  // Queues a small test write if a sync has run for 5 s and no reads or writes are pending. That tells a hung disk from
+  // a busy one: Report shows how long reads and writes have been stuck, but ignores syncs, for which a healthy disk may
+  // need minutes.
   void ProbeIfStalled();
-  // What could still be placed here; 0 when failed or full.
+  // Returns the bytes available for new replicas, or 0 if the disk has failed or is full.
   uint64_t Available() const;
-  double FreeShare() const;  // of its capacity, 0 to 1
+  double FreeShare() const;  // returns Available() as a fraction of the disk's capacity, from 0 to 1
 
-  // Looks at the error of an operation on this disk: an I/O error marks it failed, and after kNoSpace it is full
-  // until RefreshSpace finds that it takes data again.
+  // Updates the disk's state after an operation on it has failed. kIo and kReadOnly mark the disk as failed. After
+  // kNoSpace the disk counts as full until RefreshSpace finds that it has room again.
   void Note(const Error& error);
   bool failed() const { return failed_.load(); }
-  bool read_only() const { return read_only_.load(); }  // it has failed so, and nothing more is written
-  // What it means that a replica's file can't be opened, or its header not be read: nearly every disk has a bad sector
-  // now and then, and then only that replica is bad (kCorrupt). It stays an I/O error, of the disk, when several in a
-  // row are so.
+  bool read_only() const { return read_only_.load(); }  // whether the file system has turned read-only
+  // Decides whether the disk or only the replica is at fault if a replica's file can't be opened or its header can't be
+  // read. Most disks have an occasional bad sector, so an I/O error is returned as kCorrupt, which blames the replica.
+  // It stays kIo, which blames the disk, once four different replicas in a row were unreadable.
   Error JudgeUnreadable(ChunkId chunk, InstanceId instance, Error why);
-  void NoteReadable();  // one that could be
-  // An operator wants it empty: nothing new is placed on it while another has room.
+  void NoteReadable();  // records that a replica could be read, which resets the count of unreadable ones
+  // Sets whether an operator wants the disk emptied. A draining disk gets new replicas only if no other disk of this
+  // server has room.
   void SetDraining(bool draining) { draining_ = draining; }
   bool draining() const { return draining_.load(); }
-  // kNoSpace once it is empty, as it may then be pulled at any moment.
+  // Returns kNoSpace if the disk is being drained and is already empty, because the operator may then unplug it at any
+  // moment.
   Status CheckNotDrained() const;
 
-  // Replicas with writes that were not synced; the ones that have been so for long enough.
+  // AddDirty lists a replica as having unsynced writes. DirtySince returns the listed replicas that have had unsynced
+  // writes for at least `age`.
   void AddDirty(std::shared_ptr<Replica> replica);
   std::vector<std::shared_ptr<Replica>> DirtySince(Duration age) const;
   void RemoveDirty(const Replica& replica);
-  // All of it that is older than the beginning of a sync is synced: one that is written all the time waits for its next
-  // turn.
+  // Records that the replica's writes from before `began` are synced. This resets the age of its unsynced writes, so
+  // that a replica that is written continuously is not due for another background sync at once.
   void SyncedSince(const Replica& replica, SteadyTime began);
   std::vector<std::shared_ptr<Replica>> DirtyReplicas() const;
-  uint64_t UnsyncedBytes() const;  // of writes that this process has applied
-  // The replica is bad. If writes to it were not synced, whoever asks for a sync of all next hears of it (once): the
-  // kernel says only once that they are lost, perhaps to somebody for whom nobody waits.
+  uint64_t UnsyncedBytes() const;  // returns the bytes that this process has written to replicas and not yet synced
+  // Takes a replica that has become unusable off the list of unsynced replicas. If it was listed, keeps `why` (except
+  // kCorrupt and kNoReplica) for TakeSyncError, so that the next request to sync the whole disk fails. The kernel
+  // reports lost writes only once, perhaps to a background sync that no client waits for.
   void LoseDirty(const Replica& replica, const Error& why);
   std::optional<Error> TakeSyncError();
-  // Replicas that were synced; the ones that became so long enough ago, a few at a time.
+  // AddCleanable queues a synced replica to have its on-disk dirty flags cleared. Cleanable returns up to 1,024
+  // replicas that have been queued for at least `idle`.
   void AddCleanable(std::shared_ptr<Replica> replica);
-  bool RemoveCleanable(const Replica& replica);  // whether it was still to be cleaned
+  bool RemoveCleanable(const Replica& replica);  // returns whether the replica was queued by AddCleanable
   std::vector<std::shared_ptr<Replica>> Cleanable(Duration idle) const;
-  // One at a time. False: it is under way.
+  // These methods keep two jobs from running twice at once: a background sync of the whole disk ("tidying"), and the
+  // periodic upkeep. Each Begin method returns false if its job is already running.
   bool BeginTidying() { return !tidying_.exchange(true); }
   void EndTidying() { tidying_ = false; }
   bool BeginUpkeep() { return !upkeep_.exchange(true); }
@@ -181,7 +213,7 @@ class Disk {
 
  private:
   uint64_t FreeOfCapacity() const;
-  uint64_t KeptBack(UseReserve use) const;  // of that, for writes under way
+  uint64_t KeptBack(UseReserve use) const;  // returns the free bytes that a write with this `use` must leave untouched
   void TryOpening();
   Status MakeDirectories();
   void Reconsider(const FileSystemSpace& space);
@@ -219,24 +251,26 @@ class Disk {
   std::atomic<uint64_t> fs_capacity_{0};
   std::atomic<uint64_t> fs_free_{0}, fs_reserved_{0};
   std::atomic<uint64_t> fs_id_{0};
-  static constexpr uint64_t kCountedInodes = uint64_t{1} << 40;  // more are no limit
+  // With this many free inodes or more, the disk counts as having no limit on inodes.
+  static constexpr uint64_t kCountedInodes = uint64_t{1} << 40;
   static constexpr int64_t kUnlimitedInodes = INT64_MAX;
-  std::atomic<int64_t> free_inodes_{kUnlimitedInodes};  // for replicas
-  std::atomic<bool> refusing_{false};                   // a write found no room
-  std::atomic<bool> starved_{false};                    // no file can be opened
+  std::atomic<int64_t> free_inodes_{kUnlimitedInodes};  // inodes available for replica files
+  std::atomic<bool> refusing_{false};                   // a write found no space, so the disk counts as full for now
+  std::atomic<bool> starved_{false};                    // no file can be opened, for lack of descriptors or memory
   std::atomic<bool> failed_{false}, read_only_{false}, draining_{false};
   std::atomic<bool> tidying_{false}, upkeep_{false};
   mutable Mutex mutex_;
   std::string reason_ SHOAL_GUARDED_BY(mutex_);
   SteadyTime hidden_limit_until_ SHOAL_GUARDED_BY(mutex_){};
-  // Dirty replicas, and since when. A plain value.
+  // A replica with unsynced writes, and the time since which it has had them.
   struct Dirty {
     std::shared_ptr<Replica> replica;
     SteadyTime since;
   };
   std::unordered_map<const Replica*, Dirty> dirty_ SHOAL_GUARDED_BY(mutex_);
   std::optional<Error> sync_error_ SHOAL_GUARDED_BY(mutex_);
-  std::set<std::pair<ChunkId, InstanceId>> unreadable_ SHOAL_GUARDED_BY(mutex_);  // since one could be read
+  // The replicas found unreadable since the last readable one.
+  std::set<std::pair<ChunkId, InstanceId>> unreadable_ SHOAL_GUARDED_BY(mutex_);
   std::list<std::pair<SteadyTime, std::shared_ptr<Replica>>> cleanable_ SHOAL_GUARDED_BY(mutex_);
   std::map<const Replica*, decltype(cleanable_)::iterator> cleanable_at_ SHOAL_GUARDED_BY(mutex_);
 
@@ -246,15 +280,15 @@ class Disk {
   NameSync names_;
 };
 
-// The disks of a server, checked together. A plain value.
+// The result of OpenDisks: a chunkserver's disks, and their common identity.
 struct OpenedDisks {
   std::vector<std::unique_ptr<Disk>> disks;
-  DirectoryIdentity identity;  // the same in all
+  DirectoryIdentity identity;  // the server and cluster that all the disks belong to
 };
 
-// Opens, checks and locks the data directories; new (empty) ones join the server that the others belong to, or make a
-// new one. One that can't be used becomes a failed disk, as long as another says which server this is. Errors name the
-// directory and say what to do.
+// Opens, checks and locks a chunkserver's data directories. An empty directory joins the server that the others belong
+// to; if all are empty, they form a new server. An unusable directory becomes a failed disk, provided that some
+// directory identifies the server and at least one is usable. Error messages name the directory at fault.
 Result<OpenedDisks> OpenDisks(Files& files, const std::vector<DataDirectory>& directories, uint64_t reserved_bytes);
 
 }  // namespace shoal

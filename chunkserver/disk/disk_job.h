@@ -9,8 +9,8 @@ namespace shoal {
 
 struct DiskAccount;
 
-// A disk request. It waits in its chunk's queue, then in its client's queue, and then runs on a disk thread. Owned by
-// the DiskQueue.
+// A disk request. A client's read or write waits in its chunk's queue, then in its client's queue, and then runs on a
+// disk thread. Owned by the DiskQueue.
 struct DiskJob {
   enum class Access { kExclusive, kRead, kSync };
 

@@ -20,8 +20,8 @@ struct Examined {
   uint64_t disk = 0, mark = 0;
 };
 
-// Locks and inspects the directory at `path`, changing nothing except the lock file. Error messages name the directory
-// and say what to do. Returns kBusy if it is already locked, and kNotSupported if its format is too new.
+// Locks and inspects the directory at `path`, changing nothing except the lock file. Error messages name the directory.
+// Returns kBusy if it is already locked, and kNotSupported if its format is too new.
 Result<Examined> Examine(Files& files, const std::string& path);
 // Returns kNotEmpty if the directory contains replica files or pack files.
 Status RequireNoReplicas(Files& files, const std::string& path);

@@ -18,7 +18,8 @@ namespace shoal {
 
 // Maintains DIR/history and the list of suspects (replicas that may be outdated). The file holds the mark, a counter
 // that rises with writes, so that an old copy of the directory has a lower one. If the file can't be created, the
-// directory works without a mark. Owned by the Disk. Thread-safe; methods that block on the disk say so.
+// directory works without a mark. Owned by the Disk. Thread-safe. WillWrite and Wrote may block on the disk; other
+// methods that do say so.
 class History {
  public:
   using Name = Suspects::Name;

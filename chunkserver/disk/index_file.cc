@@ -14,8 +14,8 @@ namespace {
 constexpr std::string_view kIndexMagic = "SHOALIX1";
 constexpr size_t kLongestIndex = size_t{1} << 34;  // largest index file that is read, in bytes
 
-// A replica file is indexed only once it has been unchanged for this long. By then the kernel has written its unsynced
-// metadata to the disk.
+// Except at shutdown, a replica file is indexed only once it has been unchanged for this long. By then the kernel has
+// normally written its unsynced metadata to the disk.
 constexpr Duration kSettledAfter = 60s;
 constexpr Duration kSaveSoon = 60s, kSaveAnyway = 1h;
 // The index is saved after the long delay (kSaveAnyway) instead of the short one (kSaveSoon) if fewer than one replica

@@ -49,9 +49,11 @@ class IndexFile {
   explicit IndexFile(Disk& disk) : disk_(disk) {}
 
   Records Read(const std::string& cluster) const;
-  // Returns the record for `name` if it is still valid for a file with these times, else null.
+  // Returns the record for `name` if it was made for a file with these times and with no regions flagged as being
+  // written, else null.
   const IndexRecord* Find(const Records& records, const Name& name, const FileTimes& times) const;
-  // Whether anybody has changed the replica's file since this process opened the directory.
+  // Returns whether anybody has changed the replica's file since this process opened the directory. Also returns true
+  // if the file's times can't be read.
   bool WasChanged(const Name& name) const;
 
   // Returns the times of a replica's file; call this before reading its header. Returns nothing if the replica has no

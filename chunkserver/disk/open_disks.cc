@@ -1,4 +1,4 @@
-// Opening a server's data directories: whose are they, and may they be used?
+// Opens a chunkserver's data directories, and checks that they are usable and belong to one server and one cluster.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -10,13 +10,13 @@
 namespace shoal {
 namespace {
 
-// A directory before its disk is made.
+// A data directory that has been examined, but has no Disk object yet.
 struct Candidate : Examined {
   DataDirectory directory;
   Status usable;
 };
 
-// Also under another name, as by a symbolic link.
+// Returns whether `path` is the same directory as `locked`, possibly under another name such as a symbolic link.
 bool AreOneDirectory(Files& files, const Candidate& locked, const std::string& path) {
   if (locked.directory.path == path) return true;
   const auto lock = files.Open(path + "/lock", Files::Mode::kRead);
@@ -25,7 +25,8 @@ bool AreOneDirectory(Files& files, const Candidate& locked, const std::string& p
          (*lock)->Number() == locked.lock->Number();
 }
 
-// Errors that mean that the server is not to run at all end it.
+// Locks and examines each directory. Fails if a directory is named twice, is locked by another process, or has too new
+// a format. Any other error only marks that directory as unusable.
 Result<std::vector<Candidate>> ExamineAll(Files& files, const std::vector<DataDirectory>& directories) {
   std::vector<Candidate> candidates;
   for (const DataDirectory& directory : directories) {
@@ -51,7 +52,9 @@ Result<std::vector<Candidate>> ExamineAll(Files& files, const std::vector<DataDi
   return candidates;
 }
 
-// What a start has left in the place of a disk that was not mounted says nothing against the disks that are.
+// A start while a disk was unmounted may have given the empty mount point a new server identity, which would conflict
+// with the real disks. So if any directory belongs to a cluster, ignore the identity of those that belong to none and
+// hold no replicas.
 void ForgetUnregistered(Files& files, std::vector<Candidate>& candidates) {
   auto registered = [](const Candidate& c) { return c.identity && !c.identity->cluster_uuid.empty(); };
   if (std::ranges::none_of(candidates, registered)) return;
@@ -60,7 +63,8 @@ void ForgetUnregistered(Files& files, std::vector<Candidate>& candidates) {
   }
 }
 
-// Each would answer for the same replicas.
+// Finds data directories that are copies of each other (they have the same random id), since they would serve the same
+// replicas. Keeps the one with the highest write progress counter, and marks the others as unusable.
 void SetCopiesAside(std::vector<Candidate>& candidates) {
   for (Candidate& c : candidates) {
     auto is_better = [&](const Candidate& other) {
@@ -73,7 +77,8 @@ void SetCopiesAside(std::vector<Candidate>& candidates) {
   }
 }
 
-// All must be of one server and one cluster; the first one with an identity says which.
+// Returns the server and cluster that the directories belong to, or a new server if none has an identity. Returns
+// kWrongCluster if they disagree.
 Result<DirectoryIdentity> CommonIdentity(const std::vector<Candidate>& candidates) {
   const Candidate* first = nullptr;
   std::string cluster, cluster_from;
@@ -128,7 +133,8 @@ Status PrepareDisk(Disk& disk, const Candidate& c, const DirectoryIdentity& comm
 Result<OpenedDisks> OpenDisks(Files& files, const std::vector<DataDirectory>& directories, uint64_t reserved_bytes) {
   if (directories.empty()) return Fail(ErrorCode::kInvalidArgument, "no data directory was given: use --data DIR");
   TRY_ASSIGN(std::vector<Candidate> candidates, ExamineAll(files, directories));
-  // The one that can't be used may be the one that says which server this is.
+  // If no directory says which server this is, an unusable directory may be the one that would. So fail, instead of
+  // starting as a new server.
   const bool known = std::ranges::any_of(candidates, [](const Candidate& c) { return c.identity.has_value(); });
   for (const Candidate& c : candidates) {
     if (!known && !c.usable) return Fail(c.usable.error());

@@ -77,7 +77,8 @@ class Pack {
   // Frees the space of erased replicas by punching up to `*holes` holes, decrementing `*holes` for each. Returns true
   // if nothing is left to free.
   Result<bool> Clean(size_t* holes);
-  // Returns whether the pack is empty and accepts no new replicas, so that its file can be deleted.
+  // Returns whether the pack is empty, has no damaged slot and accepts no new replicas, so that its file can be
+  // deleted.
   bool IsSpent() const;
 
  private:
@@ -100,7 +101,7 @@ class Pack {
   mutable Mutex mutex_;  // guards what follows, and writes to the slots
   std::weak_ptr<DiskFile> open_ SHOAL_GUARDED_BY(mutex_);
   uint32_t next_slot_ SHOAL_GUARDED_BY(mutex_) = 0, next_page_ SHOAL_GUARDED_BY(mutex_) = kSlotPages;
-  // A slot was unreadable, so pages that seem unused may belong to a replica.
+  // A slot was damaged or unreadable, so pages that seem unused may belong to a replica.
   bool damaged_ SHOAL_GUARDED_BY(mutex_) = false;
   PackPages pages_ SHOAL_GUARDED_BY(mutex_);
   Pages garbage_ SHOAL_GUARDED_BY(mutex_);             // unused pages whose disk space Clean has yet to free

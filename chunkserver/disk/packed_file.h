@@ -16,9 +16,9 @@ namespace shoal {
 // place in the pack. A write that doesn't fit unpacks the replica: it is copied durably to a file of its own, and all
 // later calls go to that file.
 //
-// Offsets and lengths must be whole pages. Only one PackedFile of a replica may be written at a time. Calls fail with
-// kNoReplica if the replica was removed from its pack. Owned by a ReplicaFile, and must not outlive the Disk. May be
-// called from any thread.
+// Offsets and lengths must be whole pages. Only one PackedFile of a replica may be written at a time. If the replica is
+// deleted while in its pack, writes and reads of its data fail with kNoReplica. Owned by a ReplicaFile, and must not
+// outlive the Disk. May be called from any thread.
 class PackedFile : public SlotFile {
  public:
   PackedFile(Disk& disk, std::shared_ptr<Pack> pack, std::shared_ptr<DiskFile> file, uint32_t index, const Slot& slot)

@@ -319,8 +319,8 @@ bool Replica::SetDamaged() {
 bool Replica::NeedRecovery() {
   const MutexLock lock(mutex_);
   if (standing() & (Obstacles(ReplicaUse::kRecover) | Standing::kSetAside)) return false;
-  // A replica knows the number of its last write only if it has missed no write since it was created or last recovered.
-  // Such a replica needs no recovery, unless its file may have been replaced by an old copy.
+  // A replica that knows the number of its last write was created or recovered by this process, so no crash can have
+  // cost it a write. Such a replica needs no recovery, unless its file may have been replaced by an old copy.
   if (state_.order.known() && !suspect()) return false;
   return state_.needs_recovery = true;
 }

@@ -65,7 +65,7 @@ class Replica : public std::enable_shared_from_this<Replica> {
   // used, so that the next Evict does not close it.
   Result<File> FileFor(ReplicaUse use, ChunkVersion version = {});
   File file() const;             // null if the file is not open
-  ChunkVersion version() const;  // zero until the file's header has been read
+  ChunkVersion version() const;  // zero if not known yet; reading the file's header sets it
   // How far the replica has got in its sequence of numbered writes. `applied` is the last write applied, and
   // `numbering` is the random id of the sequence. Both are valid only if `known`.
   struct Position {
@@ -144,7 +144,8 @@ class Replica : public std::enable_shared_from_this<Replica> {
   Requester writer() const;
 
   // ---- health ----
-  // The class Trust calls these when it finds a fault, and reports the fault only if the call returns true.
+  // The class Trust calls SetBad, SetDamaged or NeedRecovery when it finds a fault, and reports the fault only if the
+  // call returns true.
 
   bool SetBad(const Error& why);
   bool SetDamaged();
@@ -153,7 +154,8 @@ class Replica : public std::enable_shared_from_this<Replica> {
   void DoubtAll();  // notes that a crash may have lost writes anywhere in the file, not only in its dirty regions
   bool all_in_doubt() const;
 
-  // ---- recovery and deletion. These fail the queued writes that still wait for earlier writes ----
+  // ---- recovery and deletion ----
+  // Freeze, BeginRaise, SetAside and Drop fail the queued writes that still wait for earlier writes.
 
   // Makes the replica refuse new writes while a recovery makes the chunk's replicas equal. From now on it also refuses
   // writes whose fencing token is below `lease`. Fails with kVersionMismatch if the replica's version is below `least`.

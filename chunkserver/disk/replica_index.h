@@ -18,8 +18,9 @@ namespace shoal {
 struct IndexEntry {
   ChunkId chunk{};
   InstanceId instance{};
-  ChunkVersion version{};  // zero if the file's header has not been read yet, or is unreadable
-  uint32_t sequence = 0;   // sequence number of the replica's state page when the file was last closed
+  ChunkVersion version{};  // zero if unknown, as when the file's header is yet to be read or is unreadable
+  // Sequence number of the replica's state page as last noted; a lower one in the file suggests an old copy.
+  uint32_t sequence = 0;
   // Identifies the file: the pack's number for a packed replica, and otherwise the inode number (DiskFile::Number),
   // which is known once the file has been opened.
   uint64_t file = 0;
@@ -28,14 +29,14 @@ struct IndexEntry {
   // parameters (PartLabel) instead.
   uint64_t numbering = 0, fence = 0, applied = 0;
   PackPlace place{};
-  bool listed : 1 = false;    // the replica is in the store; false for a copy still being written to a pack
+  bool listed : 1 = false;    // the replica is in the store; false e.g. for a copy still being written to a pack
   bool packed : 1 = false;    // the replica has a slot in a pack file
   bool released : 1 = false;  // the replica has moved from its pack to a file of its own
   bool bad : 1 = false;
   bool counted : 1 = false;     // the replica's size is included in the disk's used bytes
   bool unverified : 1 = false;  // `version` and `sequence` come from the saved index, not yet from the file itself
   bool is_part : 1 = false;
-  bool ordered : 1 = false;  // the fields `numbering`, `fence` and `applied` are valid
+  bool ordered : 1 = false;  // the fields `numbering` and `applied` hold the position in the sequence of writes
   bool synced : 1 = false;   // the replica's data and directory entry are known to be durable
 
   std::pair<ChunkId, InstanceId> name() const { return {chunk, instance}; }
@@ -52,9 +53,8 @@ struct IndexEntry {
 };
 static_assert(sizeof(IndexEntry) == 64);
 
-// The IndexEntry of every replica on a disk, sorted by chunk and instance, in nearly full arrays. Packs maintains the
-// pack locations, and ReplicaStore the other fields. Owned by the Disk. Thread-safe. Its lock is taken after any other,
-// and is held for at most one batch of entries.
+// The IndexEntry of every replica on a disk, sorted by chunk and instance, in nearly full arrays. Owned by the Disk.
+// Thread-safe. Its lock is taken after any other, and is held for at most one batch of entries.
 class ReplicaIndex {
  public:
   using Name = std::pair<ChunkId, InstanceId>;

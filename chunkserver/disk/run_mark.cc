@@ -17,7 +17,7 @@ uint64_t NewRunNumber() {
   return (uint64_t{random()} << 32 | random()) | 1;
 }
 
-// Durable when it returns. The next start then knows of no clean stop, as if this run were marked as open.
+// Durably removes DIR/run. The next startup then finds no record of a clean stop, just as if the file said "open".
 Status RemoveMark(Files& files, const std::string& directory) {
   for (const char* name : {"run.new", kRunFile}) {
     Status gone = files.Unlink(directory + "/" + name);
@@ -55,7 +55,7 @@ Result<RunMark> ReadRunMark(Files& files, const std::string& directory) {
   return RunMark::Decode(text);
 }
 
-// One that can't be read marks no clean stop.
+// A missing or unreadable DIR/run is treated like an unclean stop.
 RunMark NextRun(Files& files, const std::string& directory, bool believe) {
   auto before = ReadRunMark(files, directory);
   if (before && before->history && !believe) before->clean = false;
@@ -72,7 +72,7 @@ RunMark NextRun(Files& files, const std::string& directory, bool believe) {
 Result<RunMark> BeginRun(Files& files, const std::string& directory, bool believe) {
   const RunMark now = NextRun(files, directory, believe);
   Status marked = ReplaceFile(files, directory, kRunFile, RunMark{.run = now.run, .index = now.index}.Encode());
-  if (!marked && marked.error().code == ErrorCode::kNoSpace) {  // what is there can be read all the same
+  if (!marked && marked.error().code == ErrorCode::kNoSpace) {  // start anyway, so that the replicas can be read
     LogWarning("{} is too full to write {}: the next start will treat this one as killed", directory, kRunFile);
     marked = RemoveMark(files, directory);
   }

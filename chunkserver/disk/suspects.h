@@ -17,9 +17,10 @@ namespace shoal {
 
 inline constexpr char kSuspectsName[] = "suspects", kDamagedName[] = "damaged";
 
-// The list of suspects: replicas that may be outdated copies. A suspect is not read, written, synced or copied until a
-// recovery has made it equal to the chunk's other replicas. The list is stored in DIR/suspects; a needless entry only
-// costs one recovery. Owned by the History. Thread-safe; Load and Save block on the disk and must not overlap.
+// The list of suspects: replicas that may be outdated copies. A suspect can't be read or written by clients, or be the
+// source of a new copy, until a recovery has made it equal to the chunk's other replicas. The list is stored in
+// DIR/suspects; a needless entry only costs one recovery. Owned by the History. Thread-safe; Load and Save block on the
+// disk and must not overlap.
 //
 // The Disk also uses this class for DIR/damaged, a list of damaged replicas that stay in use.
 class Suspects {

@@ -10,8 +10,8 @@
 namespace shoal {
 
 // Counts the bytes written to each replica that may still be only in the page cache. Kernel write-back bypasses the
-// disk's fair scheduling, so while other clients read, a writer flushes its own data, in batches large enough to be
-// worth a seek. Owned by the Disk. Thread-safe.
+// disk's fair scheduling. So while other clients read from a slow disk, writers flush that data in their own disk time,
+// in batches large enough to be worth a seek. Owned by the Disk. Thread-safe.
 class Unwritten {
  public:
   using Name = std::pair<ChunkId, InstanceId>;

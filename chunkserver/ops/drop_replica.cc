@@ -1,4 +1,4 @@
-// DROP_REPLICA: deletes exactly the instance that the metaserver names, or serves it no more.
+// DROP_REPLICA: deletes the replica instance that the metaserver names. With `keep_file`, only takes it out of service.
 #include "chunkserver/ops/completion.h"
 #include "chunkserver/ops/service.h"
 #include "common/base/fault_point.h"
@@ -32,7 +32,8 @@ Task<Result<pb::DropReplicaResponse>> Service::DropReplica(const pb::DropReplica
   OneShot<Status>& shot = done.shot();
   CO_TRY(co_await shot);
   FAULT_POINT("delete:dropped");
-  const LogLevel level = packed ? LogLevel::kDebug : LogLevel::kInfo;  // small ones go by the million
+  // Log the deletion of a small replica only at debug level, as there can be millions of them.
+  const LogLevel level = packed ? LogLevel::kDebug : LogLevel::kInfo;
   if (LogEnabled(level)) {
     LogLine(level, fmt::format("deleted chunk {:016x} version {} instance {:x}", message.chunk(), message.version(),
                                message.instance()));

@@ -1,4 +1,5 @@
-// FREEZE_REPLICA: the first step of a recovery, or of coding. Nothing is written from here to SET_VERSION.
+// FREEZE_REPLICA: the first step of a chunk's recovery or erasure coding. Makes the replica refuse writes until
+// SET_VERSION, and reports its state to the metaserver.
 #include <fmt/format.h>
 
 #include "chunkserver/ops/building.h"
@@ -9,7 +10,8 @@
 namespace shoal {
 namespace {
 
-// On a disk thread. Whatever is wrong with the table SET_VERSION finds again.
+// Reads the replica's checksum table. Call on a disk thread. A recovery can ignore an error here, because SET_VERSION
+// will run into the same problem.
 Result<std::vector<uint64_t>> FrozenTable(Replica& replica, ReplicaFile& file) {
   std::shared_lock io(replica.io);
   return file.ReadTable();
@@ -20,7 +22,8 @@ void DescribeForCoding(std::span<const uint64_t> table, pb::Coding* coding) {
   coding->set_table_digest(TableDigest(table));
 }
 
-// For the largest write; `replica` is null where that would make it.
+// Returns an error unless the server has room for a write of the maximum size to `replica`. A null `replica` means that
+// the write would create it.
 Status CheckRoomToWrite(ReplicaStore& store, const Replica* replica) {
   if (!replica) {
     TRY(store.ChooseDisk(kMaxIo, UseReserve::kNone));
@@ -30,7 +33,8 @@ Status CheckRoomToWrite(ReplicaStore& store, const Replica* replica) {
   return replica->disk.CheckInodeFor(*replica);
 }
 
-// `noted`: its last write, as far as the disk tells.
+// Fills `response` with the replica's state. `noted` is the number of its last write as recorded on disk, which is
+// reported if this process does not know that number from memory.
 Status DescribeFrozen(Replica& replica, const ReplicaFile& file, uint64_t noted, pb::FreezeReplicaResponse& response) {
   TRY(replica.Check(ReplicaUse::kRecover));
   const Replica::Position position = replica.position();
@@ -44,7 +48,8 @@ Status DescribeFrozen(Replica& replica, const ReplicaFile& file, uint64_t noted,
   response.set_suspect(sign.has_value());
   response.set_torn(sign == Suspects::Sign::kTorn);
   response.set_in_doubt(file.in_doubt() || response.suspect());
-  // Of a suspect it says whether more than the times of its file speak against it.
+  // For a replica that may be an old copy, `rebooted` has another meaning: there is stronger evidence against the
+  // replica than its file's timestamps.
   response.set_rebooted(sign && !response.torn() ? *sign == Suspects::Sign::kContent : file.rebooted());
   return {};
 }
@@ -59,7 +64,8 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
   auto replica = node_.store->Find(chunk, instance);
   if (!replica) {
     node_.create_floor.Raise(chunk, message.lease());
-    replica = node_.store->Find(chunk, instance);  // a first write may have come in between
+    // A write may have created the replica before the line above forbade that.
+    replica = node_.store->Find(chunk, instance);
   }
   const Status room = CheckRoomToWrite(*node_.store, replica.get());
   response.set_full(!room);
@@ -69,28 +75,34 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
   Status loaded = co_await EnsureLoaded(replica);
   if (!loaded) co_return Fail(std::move(loaded).error());
   CO_TRY(replica->Check(ReplicaUse::kRecover));
-  // Coding is going to drop all replicas, and then an old grant must not make them anew.
+  // Erasure coding will delete all replicas of the chunk. Make sure that a write under an old grant can't create this
+  // one again.
   if (message.for_coding()) node_.create_floor.Raise(chunk, message.lease());
   CO_TRY(replica->Freeze(ChunkVersion{message.version()}, message.lease()));
   co_await WaitIdle(replica);
   FAULT_POINT("version-raise:frozen");
   if (replica->Is(Standing::kUnwritten)) {
-    // Its first write never came to be applied. Kept, it would stand in the way of a copy.
+    // The write that would have created the replica's file was never applied. Forget the replica, or it would block a
+    // later copy of the chunk to this server.
     node_.create_floor.Raise(chunk, message.lease());
     node_.store->Forget(replica);
     co_return response;
   }
-  // The file knows whether it is in doubt, and may have been closed meanwhile.
+  // Only the open file knows whether a crash may have lost writes. It may have been closed during the wait, so reopen
+  // it if needed.
   Result<std::shared_ptr<ReplicaFile>> file = co_await OpenFor(replica, Content());
   if (!file) co_return Fail(std::move(file).error());
-  const bool known = replica->position().known;  // then the number of its last write says what it has
+  // If the number of the replica's last write is known, the metaserver can compare replicas by that number. Otherwise
+  // it needs a digest of the checksum table.
+  const bool known = replica->position().known;
   if (!known || message.for_coding() || message.want_digest()) {
     OnQueue read(loop_, replica->disk.work().For(replica->chunk), [&] { return FrozenTable(*replica, **file); });
     const Result<std::vector<uint64_t>> table = co_await read;
     if (table && !known) response.set_table_digest(DigestOfEntries(*table));
     if (table && message.want_digest()) response.set_digest(KnownDigestOf(*table));
     if (table && message.for_coding()) DescribeForCoding(*table, response.mutable_table());
-    // A recovery of replicas that have the same writes would not look at it.
+    // Erasure coding can't go on without the table, so record the damage now. A recovery would not find it: it does not
+    // read the tables of replicas that have applied the same writes.
     if (!table && message.for_coding() && IsBadReplica(table.error().code))
       node_.store->trust().Judge(replica, table.error());
   }

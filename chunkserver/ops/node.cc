@@ -22,7 +22,8 @@ void CreateFloor::RaiseAll(uint64_t lease) {
 void CreateFloor::Raise(ChunkId chunk, uint64_t lease) {
   std::lock_guard lock(mutex_);
   if (chunks_.size() >= kMaxChunks) {
-    // Coding fills this steadily, and the highest floor would refuse the grants that writers hold now.
+    // The map is full, so replace its lower half by one floor for all chunks, at the median. Erasure coding fills the
+    // map steadily, and using the highest floor would stop writers with current grants from creating replicas.
     std::vector<uint64_t> floors;
     floors.reserve(chunks_.size());
     for (const auto& [other, floor] : chunks_) floors.push_back(floor);

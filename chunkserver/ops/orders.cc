@@ -1,4 +1,5 @@
-// Executes the metaserver's orders, sent singly or in batches (ORDERS). A repeated order is not executed twice.
+// Executes the metaserver's orders, sent singly or in batches (ORDERS). Remembers recent answers, so that a resent
+// order need not be executed again.
 #include <algorithm>
 
 #include "chunkserver/ops/service.h"
@@ -33,8 +34,8 @@ struct Service::Outbox {
   WaitList changed;
 };
 
-// Executes an order by calling `work`. A duplicate (same order number, method and replica, on the same connection)
-// instead waits for the original and returns its answer.
+// Executes an order by calling `work`. A duplicate of a remembered order (same non-zero order number, method and
+// replica, on the same connection) instead waits for the original and returns its answer.
 template <typename Message, typename Response>
 Task<Result<std::string>> Service::Once(pb::Method method, std::string bytes, SyncBarrier* barrier,
                                         Task<Result<Response>> (Service::*work)(const Message&, SyncBarrier*)) {

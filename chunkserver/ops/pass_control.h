@@ -14,8 +14,8 @@
 namespace shoal {
 
 // Checks passes, the capabilities for chunks that the metaserver issues (common/rpc/pass.h). A client with a client key
-// (Connection::rights) needs one; a peer with the cluster key is not checked. The checks return kAccessDenied, or
-// kLeaseLapsed if a fresh pass may help. Owned by the Node. Thread-safe.
+// (Connection::rights) needs one; a peer with the cluster key is not checked. A refused request normally gets
+// kAccessDenied, or kLeaseLapsed if a fresh pass may help. Owned by the Node. Thread-safe.
 class PassControl {
  public:
   explicit PassControl(const RpcContext& context) : context_(context) {}

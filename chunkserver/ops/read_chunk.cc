@@ -1,13 +1,16 @@
-// READ_CHUNK: blocks with their checksums, from the page cache on the loop if they are there.
+// READ_CHUNK: returns blocks of a replica with their checksums. Data in the page cache is normally read on the event
+// loop; other reads go to the disk's threads.
 #include <fmt/format.h>
 
 #include "chunkserver/ops/service.h"
 
 namespace shoal {
 
-// The open file, if it holds that. kWouldBlock: not open.
+// Returns the replica's open file, if it has the version and the erasure-coded part number that `content` asks for.
+// Returns kWouldBlock if the file is not open.
 Result<std::shared_ptr<ReplicaFile>> Service::FileFor(Replica& replica, Content content) {
-  const ReplicaUse use = content.version ? ReplicaUse::kRead : ReplicaUse::kOpen;  // only recoveries name no version
+  // Version zero is for recoveries, which may also read a replica that was taken out of service.
+  const ReplicaUse use = content.version ? ReplicaUse::kRead : ReplicaUse::kOpen;
   TRY_ASSIGN(Replica::File file, replica.FileFor(use, content.version));
   if (replica.part != content.part) {
     auto name = [](uint32_t part) { return part ? fmt::format("part {}", part) : "a whole replica"; };
@@ -47,13 +50,14 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
     node_.store->trust().ReportDoubt(replica, why);
     co_return Fail(std::move(why));
   }
-  // Asked afterwards: reading may show it.
+  // If `certain` is set, fails the read when the replica may be an outdated copy. Applied after the read, because
+  // reading can reveal that another program has overwritten the file.
   auto vouched = [&](Result<ReadBlocks> read) -> Result<ReadBlocks> {
     Status trusted = node_.store->trust().CheckTrusted(replica, *file);
     if (certain && !trusted) return Fail(std::move(trusted).error());
     return read;
   };
-  // What is read only once need not get into the page cache.
+  // Bypass the page cache for the first large read of uncached data, which may never be read again.
   DirectIo* direct = &replica->disk.direct_io();
   if (!direct->Suits(length) || !file->IsFirstColdRead(offset, length)) direct = nullptr;
   if (std::shared_lock io(replica->io, std::try_to_lock); io.owns_lock() && !direct) {
@@ -62,7 +66,7 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
       node_.metrics.reads_cached.Add();
       co_return vouched(std::move(cached));
     }
-    // Whatever else it is, the disk's thread will find it again, and judge it.
+    // After any error, fall through to the disk thread. It repeats the read, and a real fault is handled then.
   }
   if (replica->disk.work().Refuses(who, priority)) {
     node_.metrics.overloaded.Add();
@@ -115,8 +119,9 @@ Task<void> Service::ReadChunk(Request request) {
     request.AnswerError(ok.error());
     co_return;
   }
-  // Clients verify themselves; what another chunkserver is going to keep is verified before it leaves. It knows what it
-  // may take from a replica that is in doubt (Copying), clients do not.
+  // Clients verify checksums themselves, but blocks that another chunkserver will store are verified here before they
+  // are sent. Only clients are refused data that may be outdated: a chunkserver knows which of those blocks it may use
+  // (see Copying).
   bool verify = request.connection()->peer_role() == pb::ROLE_CHUNKSERVER;
   const Content content{ChunkVersion{message.version()}, message.part()};
   const auto priority = message.background() ? DiskQueue::Priority::kBackground : DiskQueue::Priority::kClient;

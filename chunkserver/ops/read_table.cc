@@ -1,4 +1,5 @@
-// READ_TABLE: the checksums of a chunk's blocks, for copying, levelling and clients' caches.
+// READ_TABLE: returns the checksums of a replica's blocks. Used for copying replicas, making them equal, and checking
+// clients' disk caches.
 #include <cstring>
 
 #include "chunkserver/ops/service.h"
@@ -6,7 +7,7 @@
 
 namespace shoal {
 
-// A `count` of 0: the whole table.
+// Reads `count` checksums starting at block `first`, or the whole table if `count` is 0.
 Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica> replica, Content content,
                                                          pb::ReadTableResponse& response, Requester who, uint32_t first,
                                                          uint32_t count) {
@@ -20,7 +21,8 @@ Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica
   constexpr uint32_t kLargestTable = kChunkSize / kBlockSize * sizeof(uint64_t);
   OnQueue read(loop_, replica->disk.work().For(replica->chunk).By(who), [&] {
     backlog_.WaitForRoom();
-    std::shared_lock io(replica->io);  // the table and the write number belong together
+    // Hold off writes, so that the table matches the write number that is reported with it.
+    std::shared_lock io(replica->io);
     const auto entries = [&] { return count ? (*file)->ReadTableRange(first, count) : (*file)->ReadTable(); };
     auto table = entries();
     if (!table && table.error().code == ErrorCode::kCorrupt) {

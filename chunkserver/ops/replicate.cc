@@ -1,4 +1,5 @@
-// REPLICATE: makes a new replica as a copy of another server's, or of a shared chunk's.
+// REPLICATE: creates a replica by copying another replica of the chunk, or a replica of a chunk that clones or
+// snapshots share (copy-on-write).
 #include <fmt/format.h>
 
 #include "chunkserver/ops/building.h"
@@ -14,9 +15,10 @@
 namespace shoal {
 namespace {
 
-constexpr int kRounds = 3;  // a source that is written meanwhile is compared again
+constexpr int kRounds = 3;  // most passes over a source replica that is written while it is copied
 
-// Repairs and moves may fall behind the chunk's writers. For the copies of a recovery, those writers wait.
+// Returns the disk priority of a copy. Repairs and moves set `take_behind`: their copy may lag behind the chunk's
+// writers, so it runs in the background. Writers wait for the other copies, which therefore get a client's priority.
 DiskQueue::Priority PriorityOf(const pb::ReplicateRequest& message) {
   return message.take_behind() ? DiskQueue::Priority::kBackground : DiskQueue::Priority::kClient;
 }
@@ -25,14 +27,16 @@ ReplicaHeader HeaderOfCopy(const pb::ReplicateRequest& message, const ReplicaSto
   return {ChunkId{message.chunk()}, InstanceId{message.instance()}, ChunkVersion{message.version()}, store.cluster()};
 }
 
-// Whether the fetched blocks are those of the table. Holes must be zeros on the disk, too.
+// Returns whether the fetched blocks have the checksums `entries`, from the source's table. An entry of 0 marks a hole,
+// and its block must be all zeros.
 bool ArePromised(const WriteOperation& blocks, std::span<const uint64_t> entries) {
   if (blocks.checksums.size() != entries.size()) return false;
   static const uint64_t of_zeros = BlockChecksum(Page{}.data(), kBlockSize);
   return std::ranges::equal(blocks.checksums, entries, {}, {}, [](uint64_t entry) { return entry ? entry : of_zeros; });
 }
 
-// Zero is any: what is rescued may be retired, and the recovery that takes the copy in judges it.
+// Returns the version to ask of the source replica, where zero accepts any. A source that is copied as a last resort
+// (`take_in_doubt`) may already have been removed from its chunk. A later recovery decides whether to use the copy.
 ChunkVersion VersionOfSource(const pb::ReplicateRequest& message) {
   return ChunkVersion{message.take_in_doubt() ? 0 : message.version()};
 }
@@ -46,7 +50,8 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
   from.emplace(from.begin());
   from[0].set_address(message.source());
   from[0].set_instance(message.source_instance());
-  // The first whose table can be read is the source; damaged blocks come from the others.
+  // The first replica whose checksum table can be read becomes the source. The others supply blocks that are damaged on
+  // the source.
   CopySource source{nullptr, copy->chunk, VersionOfSource(message), {}, {}, message.take_in_doubt()};
   const bool of_shared = message.source_chunk() != 0;
   if (of_shared) source = {nullptr, ChunkId(message.source_chunk()), ChunkVersion(message.source_version()), {}};
@@ -79,7 +84,9 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
   for (int round = 0; table && round < kRounds; ++round) {
     CO_TRY(co_await copying.Level(*table, false, lost));
     done->set_bytes(copying.bytes());
-    if (source.rescued && !copying.still_damaged().empty()) break;  // so the recovery verifies it, and asks again
+    // A last-resort source had damaged blocks. Stop, and report the copy as incomplete, so that a recovery verifies it
+    // and asks for those blocks again.
+    if (source.rescued && !copying.still_damaged().empty()) break;
     Result<SourceTable> after = co_await FetchTable(source);
     if (of_shared && after && after->entries == table->entries) {
       copy->StartOrder();
@@ -96,7 +103,7 @@ Task<Status> Service::FillCopy(const pb::ReplicateRequest& message, std::shared_
   }
   if (!table) co_return Fail(table.error().code, "the source's table: " + table.error().message);
   if (!message.take_behind()) co_return Fail(ErrorCode::kNotReady, "the source is being written");
-  done->set_behind(true);  // its place in the order stays unknown
+  done->set_behind(true);  // the copy may lack writes, so its last write number stays unknown
   co_return Status();
 }
 
@@ -116,8 +123,10 @@ Task<Result<pb::ReplicateResponse>> Service::CopyThroughFile(const pb::Replicate
   co_return done;
 }
 
-// Blocks that match one table are the source as it was at that table's write, so no second table is needed.
-// kNotSupported: the source is large, damaged, being written or out of reach, all of which CopyThroughFile deals with.
+// Copies a small replica through memory into a pack (a file shared by small replicas). If the fetched blocks match the
+// source's checksum table, they are a consistent snapshot, so the table need not be fetched again. Returns
+// kNotSupported if the source is, for example, large, damaged, being written or unreachable; the caller then uses
+// CopyThroughFile.
 Task<Result<pb::ReplicateResponse>> Service::CopyThroughMemory(const pb::ReplicateRequest& message, Disk* disk,
                                                                const bool* unwanted, SyncBarrier* barrier,
                                                                Status* asked) {
@@ -139,11 +148,13 @@ Task<Result<pb::ReplicateResponse>> Service::CopyThroughMemory(const pb::Replica
   }
   const std::span<const uint64_t> trimmed = TrimTable(table->entries);
   if (!node_.store->IsSmall(static_cast<uint32_t>(trimmed.size()))) co_return Fail(ErrorCode::kNotSupported);
-  table->entries = std::vector(trimmed.begin(), trimmed.end());  // hundreds of copies wait at once
+  // Free the table's unused tail, because hundreds of copies may be in progress at once.
+  table->entries = std::vector(trimmed.begin(), trimmed.end());
   const std::vector<uint64_t>& entries = table->entries;
   const Result<WriteOperation> blocks =
       co_await FetchBlocks(source, 0, static_cast<uint32_t>(entries.size()), PriorityOf(message));
-  // Of a damaged source the table and the other blocks are still of use.
+  // Tell CopyThroughFile to skip this source, unless the error is kChainFailed. That is how a damaged source fails, and
+  // its table and good blocks are still useful.
   if (!blocks && blocks.error().code != ErrorCode::kChainFailed) *asked = Fail(blocks.error());
   if (!blocks || !ArePromised(*blocks, entries)) co_return Fail(ErrorCode::kNotSupported);
 
@@ -186,8 +197,8 @@ Task<Result<pb::ReplicateResponse>> Service::MakeCopy(const pb::ReplicateRequest
   copying_.erase(making);
   if (!done) co_return done;
   FAULT_POINT("copy:published");
-  if (const LogLevel level = barrier ? LogLevel::kDebug : LogLevel::kInfo;
-      LogEnabled(level)) {  // they go by the million
+  // Log copies in a batch only at debug level, as there can be millions of them.
+  if (const LogLevel level = barrier ? LogLevel::kDebug : LogLevel::kInfo; LogEnabled(level)) {
     LogLine(level, fmt::format("copied chunk {:016x} version {} from {}: {} bytes", chunk.value, version.value,
                                message.source(), done->bytes()));
   }
@@ -198,7 +209,8 @@ Task<Result<pb::ReplicateResponse>> Service::Replicate(const pb::ReplicateReques
   pb::ReplicateResponse response;
   auto replica = node_.store->Find(ChunkId{message.chunk()}, InstanceId{message.instance()});
   if (replica) {
-    // Sent again after it was done: what is there may be in use already, and is left as it is.
+    // The replica exists, so this request repeats one that has finished. Leave the replica as it is, since it may be in
+    // use already.
     Status loaded = co_await EnsureLoaded(replica);
     if (!loaded) co_return Fail(std::move(loaded).error());
     CO_TRY(replica->Check(ReplicaUse::kRecover));

@@ -1,4 +1,5 @@
-// Service: the requests that a chunkserver answers, on one loop. One file for each of them.
+// Service: the request handlers of a chunkserver, for one event loop. The handlers are defined in the other files of
+// this folder.
 #pragma once
 
 #include <fmt/format.h>
@@ -26,19 +27,21 @@ namespace shoal {
 
 struct BuildPool;
 
-// Connections to other chunkservers, one for each address and lane, made when first needed. A lane is the number of
-// chain members that come after the receiver: requests of one lane only ever wait for those of the next lower one, so
-// that servers that forward to each other can't stop each other, however full the connections are. On one loop.
+// Connections to other chunkservers, one per address and "lane", opened on first use. A write's lane is the number of
+// servers that follow the receiver in its replication chain. So a request waits only for requests in a lower lane, and
+// servers that forward to each other can't deadlock, however full the connections are. Use on one event loop.
 class Peers {
  public:
-  // `unreached` hears what becomes of each try.
+  // The result of each connection attempt is recorded in `unreached`.
   Peers(EventLoop& loop, RpcContext& context, Unreached& unreached)
       : loop_(loop), context_(context), unreached_(unreached) {}
-  // kUnavailable at once while the other end is known to be down.
+  // Returns a connection to `address`, opening one if needed. Fails at once with kUnavailable during the backoff after
+  // a failed attempt, or if SetLeftOut has excluded the server.
   Task<Result<std::shared_ptr<Connection>>> Get(std::string address, int lane, Duration timeout);
-  // The live connection or null.
+  // Returns the open connection to `address` for `lane`, or null if there is none.
   std::shared_ptr<Connection> current(const std::string& address, int lane);
-  // Calls to these servers fail at once, those under way included.
+  // Sets the chunkservers that the metaserver has excluded from service. Calls to them fail at once, including calls in
+  // progress.
   void SetLeftOut(std::set<std::string> addresses);
   void Close();
 
@@ -50,34 +53,37 @@ class Peers {
   std::map<std::pair<std::string, int>, std::unique_ptr<Channel>> channels_;
 };
 
-// Answers requests of the connections of one loop; everything runs there, disk work excepted. Owner: the server. Every
-// request is answered, with an error of the table in result.h where it can't be done.
+// Answers the requests that arrive on one event loop's connections. Everything except disk work runs on that loop. A
+// request that can't be carried out is answered with one of the errors in result.h. Owned by the server.
 class Service {
  public:
   Service(EventLoop& loop, Node& node);
 
-  // Makes the dispatcher hand the requests of each service's loop to it. The services outlive the dispatcher's use.
+  // Registers handlers with `dispatcher` that pass each request to the service on the request's event loop. The
+  // services must stay alive while the dispatcher is in use.
   static void Register(Dispatcher& dispatcher, std::vector<Service*> services);
 
-  // On the loop: refuses new requests, ends the connections to peers, waits for the requests in work.
+  // Refuses new requests, closes the connections to other chunkservers, and waits for the requests in progress. Call on
+  // the loop.
   Task<void> Stop();
-  // On the loop: orders of a new connection have numbers of their own.
+  // Forgets the saved answers to the metaserver's orders. Call on the loop after connecting to a metaserver, because
+  // order numbers are unique only within a connection.
   void ForgetOrders() { orders_.clear(); }
-  // On the loop: tries to connect to the servers that could not be reached.
+  // Tries again to connect to the chunkservers that were unreachable. Call on the loop.
   void TryUnreached();
-  // On the loop: see Peers.
+  // Makes calls to these chunkservers fail at once; see Peers::SetLeftOut. Call on the loop.
   void SetLeftOut(std::set<std::string> addresses) { peers_.SetLeftOut(std::move(addresses)); }
 
   EventLoop& loop() { return loop_; }
 
  private:
-  // What a request expects a file to hold.
+  // What a request expects a replica's file to hold.
   struct Content {
-    ChunkVersion version{};  // zero: any
+    ChunkVersion version{};  // zero matches any version
     uint32_t part = 0;
-    bool in_doubt_too = false;  // of a table
+    bool in_doubt_too = false;  // read the checksum table even if a crash may have lost writes
   };
-  // The answer to an order, kept for a repetition of it.
+  // The state and answer of one order from the metaserver, kept in case the order is sent again.
   struct OrderState {
     explicit OrderState(EventLoop& loop) : waiting(loop) {}
     bool done = false;
@@ -85,7 +91,7 @@ class Service {
     WaitList waiting;
   };
   struct Outbox;
-  using OrderKey = std::pair<int, std::array<uint64_t, 3>>;  // method; order, chunk, instance
+  using OrderKey = std::pair<int, std::array<uint64_t, 3>>;  // {method, {order number, chunk, instance}}
 
   Task<void> Guard(Task<void> work);
   Task<void> TryPeer(std::string address);
@@ -105,7 +111,8 @@ class Service {
   Task<void> Orders(Request request);
   Task<void> ObeyInBatch(pb::OrdersRequest::Order order, std::shared_ptr<SyncBarrier> barrier,
                          std::shared_ptr<Outbox> outbox);
-  // From a serialized request to its serialized response. `barrier`, here and below: of the order's batch, or null.
+  // Executes one serialized order of the metaserver, and returns the serialized response. Here and below, `barrier`
+  // lets the orders of a batch share disk syncs, and is null for a single order.
   Task<Result<std::string>> Obey(uint32_t method, std::string bytes, SyncBarrier* barrier);
   template <typename Message, typename Response>
   Task<Result<std::string>> Once(pb::Method method, std::string bytes, SyncBarrier* barrier,
@@ -115,8 +122,10 @@ class Service {
   Task<Result<pb::DropReplicaResponse>> DropReplica(const pb::DropReplicaRequest& message, SyncBarrier*);
   Task<Result<pb::ReplicateResponse>> Replicate(const pb::ReplicateRequest& message, SyncBarrier* barrier);
 
-  // Parts of the above.
-  // The replica that a client's request names, if the client has a pass for the chunk. `reads`: for its bytes, too.
+  // ---- Helpers of the request handlers ----
+  //
+  // Checks that the sender has a capability for the chunk in `named`, if it needs one, and finds the replica. `reads`
+  // says that the request reads the chunk's content. Returns kNoReplica if this server lacks the replica.
   template <typename Named>
   Status FindFor(const Request& request, const Named& named, bool reads, std::shared_ptr<Replica>* replica) {
     const ChunkId chunk(named.chunk());
@@ -130,7 +139,7 @@ class Service {
   Task<Result<Buffer>> FetchSource(pb::WriteSource source, uint32_t length, Requester who);
   Task<Status> TakeSource(pb::WriteChunkRequest* message, Buffer* payload, Requester who);
   Status CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& message, size_t bytes, const Requester& who);
-  // `who`, here and below: in whose turn the disk works.
+  // Opens the replica's file if needed. Here and below, `who` is the client whose share of disk time pays for the work.
   Task<Status> EnsureLoaded(std::shared_ptr<Replica> replica, Requester who = Requester());
   struct LocalWrite;
   Status AdmitWrite(LocalWrite& local, const WriteTicket& ticket, WriteOperation& operation, bool sync);
@@ -138,7 +147,8 @@ class Service {
   Result<std::shared_ptr<ReplicaFile>> FileFor(Replica& replica, Content content);
   Task<Result<std::shared_ptr<ReplicaFile>>> OpenFor(std::shared_ptr<Replica> replica, Content content,
                                                      Requester who = Requester());
-  // `verify`: what does not match its checksum is an error. `certain`: so is what may be old.
+  // Reads whole blocks with their checksums. With `verify`, a block that does not match its checksum is an error. With
+  // `certain`, data that may be outdated is an error.
   Task<Result<ReadBlocks>> ReadBlocksOf(std::shared_ptr<Replica> replica, Content content, uint32_t offset,
                                         uint32_t length, bool verify, bool certain,
                                         DiskQueue::Priority priority = DiskQueue::Priority::kClient,
@@ -159,13 +169,14 @@ class Service {
   Task<Status> RaiseVersion(std::shared_ptr<Replica> replica, const pb::SetVersionRequest& message,
                             pb::SetVersionResponse* response, SyncBarrier* barrier);
   Task<Result<pb::ReplicateResponse>> MakeCopy(const pb::ReplicateRequest& message, SyncBarrier* barrier);
-  // `asked`: the error with which the first source has failed CopyThroughMemory. Its table is then not asked for again.
+  // Copies a replica by way of a temporary file. If `asked` is an error, the first source has just failed with it in
+  // CopyThroughMemory, and is not tried again as the source.
   Task<Result<pb::ReplicateResponse>> CopyThroughFile(const pb::ReplicateRequest& message, Disk* disk,
                                                       const bool* unwanted, const Status& asked);
   Task<Result<pb::ReplicateResponse>> CopyThroughMemory(const pb::ReplicateRequest& message, Disk* disk,
                                                         const bool* unwanted, SyncBarrier* barrier, Status* asked);
   friend struct OwnSource;
-  // Fills in all of the response but `blocks`.
+  // Returns the replica's checksums, and stores the number and sequence id of its last write in `response`.
   Task<Result<std::vector<uint64_t>>> ReadTableOf(std::shared_ptr<Replica> replica, Content content,
                                                   pb::ReadTableResponse& response, Requester who = Requester(),
                                                   uint32_t first = 0, uint32_t count = 0);
@@ -179,19 +190,21 @@ class Service {
   Node& node_;
   Peers peers_;
   ReadBacklog backlog_;
-  WorkQueue listings_{"inventory", 1, 1, Duration{0}};  // heartbeats do not wait for them
+  // Runs comparisons of the replica list with the metaserver's records on a separate thread, so that they don't delay
+  // heartbeats.
+  WorkQueue listings_{"inventory", 1, 1, Duration{0}};
   TaskGroup tasks_;
   bool stopping_ = false;
-  std::set<std::string> trying_;  // TryUnreached
+  std::set<std::string> trying_;  // addresses to which TryUnreached is now connecting
   std::map<OrderKey, std::shared_ptr<OrderState>> orders_;
-  size_t forget_orders_at_ = 0;                             // a size of orders_
-  std::shared_ptr<Outbox> outbox_;                          // of the connection that has sent the last batch
-  std::map<std::pair<ChunkId, InstanceId>, bool> copying_;  // replicas being made; true: not wanted any more
-  std::shared_ptr<BuildPool> build_pool_;                   // from the first BUILD on
+  size_t forget_orders_at_ = 0;     // when orders_ grows beyond this size, its finished orders are erased
+  std::shared_ptr<Outbox> outbox_;  // answers waiting for the connection that sent the latest batch of orders
+  std::map<std::pair<ChunkId, InstanceId>, bool> copying_;  // replicas being created; true if no longer wanted
+  std::shared_ptr<BuildPool> build_pool_;  // threads for erasure coding; created by the first BUILD request
 };
 
-// Runs the writes of the replica's order that are ready; on a thread of its disk. `applying` is set before this is
-// queued.
+// Applies those of the replica's queued writes that are ready, in their numbered order. Runs on a thread of the
+// replica's disk. Queue it when Replica::Admit sets `starts`.
 void ApplyWrites(ReplicaStore& store, std::shared_ptr<Replica> replica);
 
 }  // namespace shoal

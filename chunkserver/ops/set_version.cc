@@ -1,4 +1,5 @@
-// SET_VERSION: the second step of a recovery. The replica is made equal to the source and takes the new version.
+// SET_VERSION: the second step of a chunk's recovery. Makes the replica equal to the source replica that the metaserver
+// has chosen, and then durably raises its version.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -12,13 +13,15 @@
 namespace shoal {
 namespace {
 
-// A file system that is read-only, or too full to overwrite a page, has done the replica no harm.
+// Handles a failure to store a replica's new version. A lack of resources or a read-only file system has not harmed the
+// replica, so it is recorded against the disk only. Any other error marks the replica as bad.
 void JudgeUnraised(ReplicaStore& store, const std::shared_ptr<Replica>& replica, const Error& why) {
   if (IsScarcity(why.code) || why.code == ErrorCode::kReadOnly) return replica->disk.Note(why);
   store.trust().MarkBad(replica, why);
 }
 
-// On a disk thread: the first half of RaiseOnDisk, for a replica that is to share its sync with others.
+// Writes the replica's new version without syncing it, so that the replicas of a batch can share one sync. RaiseOnDisk
+// must follow. Call on a disk thread.
 Status WriteVersionOnDisk(ReplicaStore& store, const std::shared_ptr<Replica>& replica, ReplicaFile& file,
                           ChunkVersion version) {
   std::lock_guard sync(replica->sync);
@@ -31,8 +34,8 @@ Status WriteVersionOnDisk(ReplicaStore& store, const std::shared_ptr<Replica>& r
   return written;
 }
 
-// On a disk thread: header and everything before it are durable when this returns. `whole`: all blocks were verified,
-// or made anew. `written`: by WriteVersionOnDisk.
+// Makes the replica's data and new version durable, and lets it accept writes again. `whole` says that all blocks were
+// verified or rewritten. `written` says that WriteVersionOnDisk has already written the version. Call on a disk thread.
 Status RaiseOnDisk(ReplicaStore& store, const std::shared_ptr<Replica>& replica, std::shared_ptr<ReplicaFile> file,
                    ChunkVersion version, uint64_t lease, bool whole, bool written) {
   std::lock_guard sync(replica->sync);
@@ -53,7 +56,8 @@ Status RaiseOnDisk(ReplicaStore& store, const std::shared_ptr<Replica>& replica,
   return {};
 }
 
-// A replica whose healed blocks still can't be read must leave the chain, or it fails the same write again.
+// Reads a repaired replica back, and marks it as bad if blocks are still unreadable. Otherwise it would stay in the
+// replication chain, and fail the same write again.
 Task<Status> ReadBack(ReplicaStore& store, std::shared_ptr<Replica> replica, Copying* copying) {
   CO_TRY_ASSIGN(const std::vector<uint32_t> damaged, co_await copying->FindDamaged());
   if (damaged.empty()) co_return Status();
@@ -79,7 +83,7 @@ Status ReportLost(const std::vector<uint32_t>& blocks, const pb::SetVersionReque
                           blocks.front()));
 }
 
-// On a disk thread. 0: the table can't be read.
+// Returns a digest of the replica's checksum table, or 0 if the table can't be read. Call on a disk thread.
 uint64_t ReadDigest(Replica& replica, ReplicaFile& file) {
   std::shared_lock io(replica.io);
   const Result<std::vector<uint64_t>> table = file.ReadTable();
@@ -88,9 +92,10 @@ uint64_t ReadDigest(Replica& replica, ReplicaFile& file) {
 
 }  // namespace
 
-// After a power cut, blocks that were being written need not match their checksums. Levelled with a source they are
-// copied. The source itself takes them from whoever has them good; where nobody has, what the disk holds is the old
-// bytes or the new ones, unless the block was damaged before (true: there are such).
+// Deals with blocks that were being written at a crash or power cut and don't match their checksums. If the request
+// names a source replica, Level copies them from it later. Otherwise they are fetched from any replica that has them
+// intact. A block that is intact nowhere is normally accepted as it is on disk, unless it was damaged before the crash.
+// Returns true if damaged blocks remain for the caller to repair.
 Task<Result<bool>> Service::Settle(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
                                    const pb::SetVersionRequest& message) {
   OnQueue find(loop_, replica->disk.work().For(replica->chunk), [&] {
@@ -126,8 +131,9 @@ Task<Result<bool>> Service::Settle(std::shared_ptr<Replica> replica, std::shared
   co_return *accepted < blocks->size();
 }
 
-// The source of a recovery is damaged itself: no replica is known to be whole. What the others have good is taken from
-// them. The rest stays unreadable here, with the checksums of what was lost, until it is overwritten.
+// Repairs a damaged replica that has no source to copy from, because it is itself the recovery's source. Fetches the
+// damaged blocks from the other replicas. A block that is good on none keeps its checksum, and so stays unreadable
+// until it is overwritten.
 Task<Status> Service::Heal(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
                            const pb::SetVersionRequest& message, pb::SetVersionResponse* response) {
   Copying copying(loop_, node_, peers_, std::nullopt, OthersOf(message), replica, file, 0);
@@ -155,7 +161,9 @@ Task<Status> Service::Level(std::shared_ptr<Replica> replica, std::shared_ptr<Re
   auto connection = co_await peers_.Get(message.source(), 0, 5s);
   if (!connection) co_return Fail(connection.error().code, message.source() + ": " + connection.error().message);
   const bool unraised = message.source_version() != 0;
-  const ChunkVersion version{unraised ? 0 : message.new_version()};  // any: it is frozen, and may be set aside
+  // If the source could not raise its own version, ask for version zero, which matches any. That is safe because the
+  // source accepts no writes now, and it works even if the source was taken out of service.
+  const ChunkVersion version{unraised ? 0 : message.new_version()};
   const CopySource source{*connection, replica->chunk, version, InstanceId{message.source_instance()}, {}, unraised};
   Result<SourceTable> table = co_await FetchTable(source);
   if (!table) co_return Fail(table.error().code, "the source's table: " + table.error().message);
@@ -174,7 +182,8 @@ Task<Status> Service::Level(std::shared_ptr<Replica> replica, std::shared_ptr<Re
     co_return level;
   }
   if (unraised && !copying.still_damaged().empty()) {
-    CO_TRY(co_await FetchTable(source));  // else the whole source has failed meanwhile
+    // Check that the source still works. If it has failed meanwhile, the missing blocks must not be reported as lost.
+    CO_TRY(co_await FetchTable(source));
     CO_TRY(ReportLost(copying.still_damaged(), message, response));
   }
   *whole = verify_own && copying.still_damaged().empty() && std::ranges::count(table->entries, kUnreadable) == 0;
@@ -185,7 +194,8 @@ Task<Status> Service::Level(std::shared_ptr<Replica> replica, std::shared_ptr<Re
   co_return Status();
 }
 
-// Everything before the new version: the blocks are as they are to be.
+// Brings the replica's blocks to their final content before its version is raised: repairs damage, resolves writes that
+// a crash interrupted, and copies differing blocks from the source replica.
 Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
                               const pb::SetVersionRequest& message, pb::SetVersionResponse* response, bool* whole) {
   const bool known = replica->position().known && !replica->suspect();
@@ -194,15 +204,16 @@ Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<
   if (damaged) {
     OnQueue mend(loop_, replica->disk.work().For(replica->chunk), [&]() -> Result<uint32_t> {
       std::unique_lock io(replica->io);
-      // Scrubbing passes over a replica that is known to be damaged: what else has befallen it is to be seen here.
+      // Scrubbing skips replicas that are known to be damaged, so check here that the file has not also been deleted or
+      // replaced.
       TRY(node_.store->CheckName(*replica, file->file()));
-      // Else every page would be taken for damaged, and written over.
+      // Check that the disk can be read at all. If it can't, Mend would take every page for damaged and overwrite it.
       TRY(replica->disk.ProbeReads());
       return file->Mend(true);
     });
     Result<uint32_t> mended = co_await mend;
     if (!mended) {
-      // It is no source for anybody; the others may be.
+      // The replica can't be repaired, so mark it as bad. Another replica may still serve as the recovery's source.
       if (IsBadReplica(mended.error().code)) node_.store->trust().MarkBad(replica, mended.error());
       co_return Fail(std::move(mended).error());
     }
@@ -211,7 +222,8 @@ Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<
     CO_TRY_ASSIGN(const bool lost, co_await Settle(replica, file, message));
     damaged |= lost;
   }
-  // After a restart of this server, a block may have been on its way when it died.
+  // Copy differing blocks from the source replica. If the number of our last write is not known, as after a restart,
+  // also verify our own blocks, since the server may have died in the middle of writing one.
   if (!message.source().empty())
     co_return co_await Level(replica, file, message, !known || damaged || message.source_version(), response, whole);
   if (damaged) {
@@ -228,13 +240,15 @@ Task<Status> Service::RaiseVersion(std::shared_ptr<Replica> replica, const pb::S
   const bool damaged = replica->Is(Standing::kDamaged);
   bool whole = false;
   Status prepared = co_await Prepare(replica, *file, message, response, &whole);
-  // Damage that was found just now: as above, knowing of it.
+  // If Prepare has just discovered damage, run it again, so that it repairs the replica first.
   bool again = !prepared && prepared.error().code == ErrorCode::kCorrupt && !damaged;
   if (again) prepared = co_await Prepare(replica, *file, message, response, &whole);
   if (!prepared) co_return prepared;
   FAULT_POINT("version-raise:levelled");
   const ChunkVersion version{message.new_version()};
-  // Others see the replica between the write and its sync. Doubts about it must last until the version is durable.
+  // A small replica in a batch of orders writes its version first, and shares the sync with the others. Don't do that
+  // if the replica may lack writes: writing the version clears that state, which must last until the version is
+  // durable.
   const bool shares =
       barrier && replica->disk.packs().Has(replica->name()) && !(*file)->in_doubt() && !(*file)->overwritten();
   const DiskQueue::Entrance queue = replica->disk.work().For(
@@ -262,7 +276,8 @@ Task<Result<pb::SetVersionResponse>> Service::SetVersion(const pb::SetVersionReq
     if (!loaded) co_return Fail(std::move(loaded).error());
   }
   if (!replica || replica->Is(Standing::kUnwritten)) {
-    // Nothing was written here yet: a copy of the source is what it becomes.
+    // This server has no data of the chunk. If it has no replica at all and the request names a source, create the
+    // replica as a copy of the source.
     if (replica || message.source().empty())
       co_return Fail(ErrorCode::kNoReplica, "this server has no replica of the chunk");
     pb::ReplicateRequest copy;

@@ -1,4 +1,5 @@
-// The methods of ReplicaFile that find and repair what a power cut may have damaged, before the replica is relied on.
+// The methods of ReplicaFile that find and repair what a power cut may have damaged, track lost blocks, help to detect
+// old copies of the file, and free blocks.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -51,8 +52,8 @@ Status ReplicaFile::MendPage(uint32_t p, std::vector<uint32_t>& doubtful, std::v
     TRY(ReadData(block * kBlockSize, data, Wait::kYes));
     if (BlockChecksum(data.data(), data.size()) != entry) doubtful.push_back(block);
   }
-  // A blank page of the checksum table was never synced. Remove it from the pages known to be written, so that its
-  // blankness is not taken for damage.
+  // A blank page of the checksum table may never have reached the disk. Remove it from the pages known to be written,
+  // so that its blankness is not taken for damage.
   if (page.Blank()) known_pages_.fetch_and(~(1ull << p));
   if (page.Valid(PlaceOf(p))) return {};
   page.Seal(PlaceOf(p));
@@ -63,8 +64,8 @@ Status ReplicaFile::MendPage(uint32_t p, std::vector<uint32_t>& doubtful, std::v
 }
 
 // Returns the blocks that don't match their checksums, in the regions that were being written at a power cut. Also
-// durably zeroes blocks that the checksum table shows as free, since the power cut may have undone their hole punch.
-// Otherwise a second power cut, during a later write to them, could make their old bytes pass as data.
+// durably zeroes the blocks there that the checksum table shows as free, since the power cut may have undone their hole
+// punch. Otherwise a second power cut, during a later write to them, could make their old bytes pass as data.
 Result<std::vector<uint32_t>> ReplicaFile::FindDoubtful() {
   TRY(CheckHeader(Wait::kYes));
   std::vector<uint32_t> doubtful, unwritten;

@@ -97,7 +97,8 @@ std::optional<T> ReadSealed(DiskFile& file, uint64_t offset) {
   return value;
 }
 
-// Returns a digest of the names and mtimes of all replica files and packs in `directory`, or 0 on error.
+// Returns a digest of the names and mtimes of the replica files and packs in `directory`. Returns 0 if its folder
+// `chunks` can't be listed, or a file's times can't be read.
 uint64_t DigestOfFiles(Files& files, const std::string& directory);
 
 // Reads the header of DIR/history. Returns nothing if the file is missing or damaged, or has another format.

@@ -6,7 +6,7 @@
 
 namespace shoal {
 
-// Identifies a client for the fair sharing of disk time. The default value stands for the cluster's own work:
+// Identifies a client for the fair sharing of disk time. The default value stands for the cluster's own work, such as
 // recoveries, repairs and checks.
 struct Requester {
   uint64_t key = 0;      // the client's access key: 1 for the cluster key, higher for a client key

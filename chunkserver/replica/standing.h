@@ -9,10 +9,11 @@ struct Standing {
   static constexpr Bits kUnwritten = 1;  // the replica has no file yet; its first write or a finished copy creates it
   static constexpr Bits kDropped = 2;
   // The metaserver has removed the replica from its chunk. The file is kept, but clients can't read or write it unless
-  // a recovery brings it back.
+  // a recovery, or a restore of the metadata, brings it back.
   static constexpr Bits kSetAside = 4;
   static constexpr Bits kBad = 8;  // the whole replica is unreliable, for example after a failed sync
-  // Some blocks don't match their checksums. The others are good, and the next recovery repairs the replica.
+  // Some blocks or metadata pages don't match their checksums. The rest is good, and the next recovery tries to repair
+  // the replica.
   static constexpr Bits kDamaged = 16;
   static constexpr Bits kSuspect = 32;  // the file may have been replaced by an older copy of itself
   static constexpr Bits kPart = 64;     // it is a part of an erasure-coded chunk

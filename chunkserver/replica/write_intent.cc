@@ -44,7 +44,7 @@ Result<std::unique_ptr<WriteIntent>> WriteIntent::Open(Files& files, const std::
   auto file = files.Open(path, Files::Mode::kReadWrite);
   if (!file && file.error().code == ErrorCode::kNotFound) {
     file = files.Open(path, Files::Mode::kCreate);
-    // Its space is taken now, so that a full disk can still be overwritten.
+    // Allocate the first slot now, so that replicas can still be overwritten when the disk is full.
     std::vector<uint8_t> zeros(kSlotBytes, 0);
     if (file) {
       TRY((*file)->Write(0, zeros));
@@ -89,7 +89,8 @@ void WriteIntent::FreeSlot::operator()(WriteIntent* intent) const {
 Result<WriteIntent::Hold> WriteIntent::Note(ChunkId chunk, InstanceId instance,
                                             const std::vector<BlockChange>& changes) {
   std::vector<uint8_t> bytes(kHeaderBytes + changes.size() * kEntryBytes + 8);
-  // A frame's payload has at most 1,024 blocks, and each of 256 segments adds at most two.
+  // A valid write fits into a slot: its payload covers at most 1,024 blocks, and each of its up to 256 ranges adds at
+  // most two partial blocks.
   if (bytes.size() > kSlotBytes) return Fail(ErrorCode::kTooLarge, "a write replaces too many blocks");
   auto put = [&bytes](size_t at, auto value) { std::memcpy(bytes.data() + at, &value, sizeof value); };
   std::memcpy(bytes.data(), kMagic, 8);

@@ -1,4 +1,5 @@
-// WriteIntent: which blocks a disk is just overwriting, so that a killed process leaves no block without its checksum.
+// WriteIntent: records the new checksums of blocks that are being overwritten, so that a kill in mid-write leaves no
+// block with a wrong checksum.
 #pragma once
 
 #include <cstdint>
@@ -14,25 +15,26 @@
 
 namespace shoal {
 
-// A block that a write is about to replace, and its checksum afterwards. A plain value.
+// A block that a write is about to replace, and the checksum of its new content.
 struct BlockChange {
   uint32_t block = 0;
   uint64_t checksum = 0;
 };
 
-// The file DIR/intent: before a write replaces blocks that have a checksum, it says here what theirs will be. A process
-// that is killed between the data and the table leaves each such block with its old bytes or its new ones: the next
-// start finds out which, and corrects the table (ReplicaFile::Settle). Never synced: after a power cut it proves
-// nothing and is only believed where the bytes match. Owner: the Disk. Any thread.
+// Maintains the file DIR/intent. Before a write replaces blocks that have checksums, it records their new checksums
+// here. If the process is killed between writing the data and the checksum table, each block has either its old or its
+// new bytes. The next startup finds out which, and corrects the table (ReplicaFile::Settle). The file is never synced,
+// so a record is believed only if the block's bytes match it. Owned by the Disk. Thread-safe.
 //
-// Each write under way has a slot of kSlotBytes. A replica keeps its slot until another takes it, so that only its last
-// intent is in the file. Layout of a slot: magic "SHOALINT" | u32 format | u32 count | u64 chunk | u64 instance |
-// count x (u32 block, u32 0, u64 checksum) | u64 XXH3-64 of all before.
+// Each write in progress has a slot of kSlotBytes. A replica reuses its slot unless another replica has taken it, so
+// that the file holds only the replica's latest record. The layout of a slot is:
+// magic "SHOALINT" | u32 format | u32 count | u64 chunk | u64 instance |
+// count x (u32 block, u32 0, u64 checksum) | u64 XXH3-64 of all preceding bytes.
 class WriteIntent {
  public:
   static constexpr size_t kSlotBytes = 32 << 10;
   static constexpr size_t kMaxSlots = 256;
-  // What was last written into a slot.
+  // The record of one write: the replica, and the new checksums of the blocks that the write replaces.
   struct Content {
     ChunkId chunk;
     InstanceId instance;
@@ -42,15 +44,16 @@ class WriteIntent {
     size_t slot;
     void operator()(WriteIntent* intent) const;
   };
-  // The intent stays in the file at least while this lives.
+  // Keeps a write's record in the file. Destroying the Hold lets another write reuse the record's slot.
   using Hold = std::unique_ptr<WriteIntent, FreeSlot>;
 
-  // Opens or makes the file, and takes out what the last process left: one for each slot, empty where it is not
-  // readable as such.
+  // Opens or creates the file, and reads the previous process's records into left_behind(). That has one entry per slot
+  // of the file, which is empty if the slot holds no valid record.
   static Result<std::unique_ptr<WriteIntent>> Open(Files& files, const std::string& path);
   const std::vector<Content>& left_behind() const { return left_behind_; }
 
-  // Where the file can't grow by a slot, it waits for one.
+  // Records the new checksums of blocks that are about to be overwritten. If all slots of the file are in use and the
+  // file can't grow, blocks until a slot is free.
   Result<Hold> Note(ChunkId chunk, InstanceId instance, const std::vector<BlockChange>& changes);
 
  private:

@@ -18,22 +18,29 @@
 namespace shoal {
 namespace {
 
-const size_t kLeaving = TestCap<size_t>(256);  // replicas for other disks that a heartbeat names
+// Most replicas that one heartbeat proposes for a move off draining disks.
+const size_t kLeaving = TestCap<size_t>(256);
 constexpr Duration kConnectTimeout = 3s;
-constexpr Duration kHeartbeatTimeout = 3s;  // of a heartbeat: the lease is 5 s
+constexpr Duration kHeartbeatTimeout = 3s;  // shorter than the 5 s lease that a heartbeat renews
 constexpr Duration kRegisterTimeout = 10s;
-const int kInventoryPart = TestCap(100'000);  // replicas, which fit into one message; a part counts as two
+// Most replicas in one inventory message. An erasure-coded part counts as two.
+const int kInventoryPart = TestCap(100'000);
 constexpr Duration kInventoryTimeout = 30s;
 constexpr Duration kRetry = 200ms;
-constexpr Duration kTakeOverRetry = 20ms;  // a standby may serve any moment, and then waits for this server
-constexpr Duration kRefusedRetry = 1s;     // after an answer that was no
-constexpr Duration kHeldHeartbeat = 50ms;  // while the metaserver answers without a lease
-const size_t kReportsAtOnce =
-    TestCap<size_t>(200);  // replicas that are bad, and that need a recovery, told after one heartbeat
-constexpr Duration kLeftOutHeartbeat = 250ms;  // that may last for days
-constexpr int kSilentHeartbeats = 8;           // unanswered, one after the other: the connection is given up
+// The retry interval if there are standby metaservers. It is short because a standby may take over at any moment, and
+// then waits for this server to register.
+constexpr Duration kTakeOverRetry = 20ms;
+constexpr Duration kRefusedRetry = 1s;     // retry interval after the metaserver has refused the registration
+constexpr Duration kHeldHeartbeat = 50ms;  // shortest heartbeat interval while the metaserver withholds the lease
+// After each heartbeat, at most this many bad replicas are reported, and as many again that need a recovery.
+const size_t kReportsAtOnce = TestCap<size_t>(200);
+// The heartbeat interval once the metaserver has withheld the lease for a while, or has excluded servers from service.
+// That may last for days.
+constexpr Duration kLeftOutHeartbeat = 250ms;
+constexpr int kSilentHeartbeats = 8;  // close the connection after this many unanswered heartbeats in a row
 
-// So that it knows an older copy of the metadata also after everything was stopped.
+// Stores on each working disk that the metadata is durable up to transaction `txn`. This lets the chunkserver recognize
+// a metaserver that runs on an older copy of the metadata, even after the whole cluster was restarted.
 void KeepDurable(ReplicaStore& store, const Registration& self, uint64_t txn, bool of_primary) {
   for (const auto& disk : store.disks()) {
     if (disk->failed()) continue;
@@ -43,7 +50,8 @@ void KeepDurable(ReplicaStore& store, const Registration& self, uint64_t txn, bo
   }
 }
 
-// The identity names no incarnation before the first restore: then the mark does.
+// Returns the highest transaction that KeepDurable has stored for this cluster and incarnation (the number that each
+// restore of the metadata raises). Also sets self->incarnation, which DIR/identity lacks before the first restore.
 uint64_t KeptDurable(ReplicaStore& store, Registration* self, bool* of_primary) {
   uint64_t txn = 0;
   for (const auto& disk : store.disks()) {
@@ -110,7 +118,7 @@ Task<void> Control::Nap(Duration duration) {
   nap_ = std::make_shared<OneShot<bool>>(loop_);
   auto nap = nap_;
   auto timer = loop_.RunAfter(duration, [nap] { nap->Set(true); });
-  OneShot<bool>& shot = *nap;  // g++ 12 would copy what `*nap` names
+  OneShot<bool>& shot = *nap;  // a named reference, because g++ 12 would copy the OneShot in `co_await *nap`
   co_await shot;
 }
 
@@ -130,7 +138,8 @@ Task<void> Control::Run() {
     } else {
       registered = Fail(connection.error());
       std::string& text = registered.error().message;
-      if (connection.error().code == ErrorCode::kWrongCluster) {  // the handshake compares clusters, and says no more
+      // The connection handshake reports only that the clusters differ, so add advice for the operator.
+      if (connection.error().code == ErrorCode::kWrongCluster) {
         text +=
             ". Keep these files: see that the metaserver has its own disk, or give the address of the right one with "
             "--meta. To join that other cluster, name a new directory with --data";
@@ -156,7 +165,9 @@ Task<void> Control::Run() {
   }
 }
 
-// One that was registered by this process goes on: a metaserver that was started with wrong data will be put right.
+// Counts a failed registration, and returns whether to stop trying: every metaserver has refused this server with a
+// permanent error. A process that has registered before keeps trying, because a metaserver that was started with the
+// wrong data will probably be fixed.
 bool Control::RefusedForGood(const Error& why) {
   const bool final = why.code == ErrorCode::kWrongCluster || why.code == ErrorCode::kExists ||
                      why.code == ErrorCode::kAuthFailed || why.code == ErrorCode::kBadMessage;
@@ -167,7 +178,8 @@ bool Control::RefusedForGood(const Error& why) {
 Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   callbacks_.connected();
   CO_TRY(co_await marks_.Compare(connection, false));
-  // What it knows may be of a copy from before there were standbys, which must not stop their primary.
+  // Ignore a durable transaction number learnt from a metaserver without standbys if this one has standbys. The number
+  // may come from an old standalone copy of the metadata, and must not make us reject the real primary.
   if (connection->peer_has_standbys() && !durable_of_primary_) durable_txn_ = 0;
   pb::RegisterRequest request;
   request.set_server_uuid(self_.server_uuid);
@@ -193,7 +205,8 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
       node_.store->disks(), [](const auto& disk) { return !disk->failed() && disk->history().was_killed(); }));
   uint32_t incarnation = std::max(self_.incarnation, node_.control.incarnation.load());
   request.set_incarnation(incarnation);
-  if (incarnation == self_.incarnation) {  // else it is new, and nothing more is known of it
+  // Send these only if they describe the incarnation (restore generation) of the metadata that the request names.
+  if (incarnation == self_.incarnation) {
     request.set_txn(node_.control.txn.load());
     request.set_life(self_.life);
     request.set_durable_txn(durable_txn_);
@@ -218,7 +231,7 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   metaservers_->SetJitter(std::chrono::milliseconds(response.jitter_ms()));
   node_.create_floor.RaiseAll(response.create_floor());
   node_.passes.Hear(response.pass_rules());
-  // Said before it serves, so that no one who finds it serving reads the state of before.
+  // Set the state before the lease lets the server serve, so that nobody who finds it serving reads the old state.
   SetState(fmt::format("registered as server {} of cluster {} at {}", server_, self_.cluster_uuid, connection->peer()),
            false);
   if (!stopping_) node_.lease.RenewedAt(sent, response.lease_ms());
@@ -226,7 +239,8 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   co_return Status();
 }
 
-// Whether it is the one of this cluster, and of the newest state that this server knows of.
+// Returns an error if the metaserver belongs to another cluster, has older metadata than this server has seen, or is
+// too old a release for the erasure-coded data on these disks.
 Status Control::CheckMetaserver(const pb::RegisterResponse& response, const std::string& peer) const {
   if (!self_.cluster_uuid.empty() && response.cluster_uuid() != self_.cluster_uuid) {
     return Fail(ErrorCode::kWrongCluster,
@@ -269,11 +283,12 @@ Status Control::CheckMetaserver(const pb::RegisterResponse& response, const std:
   return {};
 }
 
-// What is new of the cluster is durable before this server serves under it.
+// Adopts the cluster id and the incarnation (restore generation) of the metadata from the registration response. At the
+// first registration and after a restore, stores them durably before this server serves.
 Task<Status> Control::Join(const pb::RegisterResponse* response) {
   bool first = self_.cluster_uuid.empty();
   bool newer = response->incarnation() > self_.incarnation;
-  if (newer) {  // numbers of another history
+  if (newer) {  // the metadata was restored, so the known transaction numbers no longer apply
     durable_txn_ = 0;
     node_.control.txn = 0;
     node_.store->EndSetAside();
@@ -289,7 +304,8 @@ Task<Status> Control::Join(const pb::RegisterResponse* response) {
   co_return Status();
 }
 
-// Heartbeats until the connection is gone.
+// Sends heartbeats on `connection` until it closes or the server stops. After each, reports bad replicas and starts the
+// disks' upkeep.
 Task<void> Control::Serve(std::shared_ptr<Connection> connection) {
   connection->OnClose([this](const Error&, bool) { Wake(); });
   int silent = 0;
@@ -300,7 +316,7 @@ Task<void> Control::Serve(std::shared_ptr<Connection> connection) {
     Status beat = co_await Heartbeat(connection, &send_inventory);
     silent = beat ? 0 : silent + 1;
     if (!beat && beat.error().code == ErrorCode::kNotReady) {
-      // The metaserver does not know this server on this connection: once more.
+      // The metaserver has no registration for this connection, so register again.
       Status registered = co_await Register(connection);
       if (!registered) SetState("the metaserver refused the registration: " + registered.error().message, true);
     } else if (!beat && beat.error().code != ErrorCode::kTimeout && beat.error().code != ErrorCode::kUnavailable) {
@@ -324,7 +340,8 @@ Task<void> Control::Serve(std::shared_ptr<Connection> connection) {
     if (!stopping_) node_.store->Upkeep(node_.write_back_after, node_.clean_after);
     Duration took = std::chrono::steady_clock::now() - begin;
     if (node_.lease.valid()) served = begin;
-    // Ever slower, as all servers of a cluster may be held together.
+    // While the metaserver withholds the lease, send heartbeats faster than usual to get it soon. Slow down as the wait
+    // grows, because all servers of the cluster may be waiting at once.
     const Duration held = std::clamp<Duration>((begin - served) / 8, kHeldHeartbeat, kLeftOutHeartbeat);
     const Duration without_lease = (left_out_.empty() ? held : kLeftOutHeartbeat) + metaservers_->RetryPause();
     Duration interval = beat && !node_.lease.valid() ? std::min(heartbeat_, without_lease) : heartbeat_;
@@ -333,7 +350,8 @@ Task<void> Control::Serve(std::shared_ptr<Connection> connection) {
   if (!stopping_) SetState("the connection to the metaserver was lost", true);
 }
 
-// The metaserver takes the end of the connection for the end of the server: nothing is served from before that.
+// Stops serving, and then closes the connection to the metaserver. The order matters, because the metaserver takes a
+// closed connection to mean that this server has stopped.
 void Control::Leave(Connection& connection, Error why) {
   node_.lease.End();
   connection.Close(std::move(why));
@@ -375,7 +393,9 @@ Task<Status> Control::Heartbeat(std::shared_ptr<Connection> connection, bool* se
   node_.passes.Hear(reply->message.pass_rules());
   metaservers_->Confirmed();
   metaservers_->SetJitter(std::chrono::milliseconds(reply->message.jitter_ms()));
-  // After a restore it is held until the others have registered, which may know more of its directories.
+  // While this server has no lease, check again whether its directories are old copies. After a restore, the metaserver
+  // withholds the lease until the other chunkservers have registered, and they may know of later writes to these
+  // directories.
   if (!node_.lease.valid()) {
     const Status compared = co_await marks_.Compare(connection, true);
     if (!compared) LogDebug("the marks could not be compared again: {}", compared.error().message);
@@ -419,8 +439,9 @@ bool Control::IsUnreported(const pb::ReplicaReport& replica) const {
   return !replica.in_doubt() && !told_.contains(KeyOfReport(replica));
 }
 
-// One that the metaserver does not take is sent again with a later heartbeat, and keeps no other from being sent. The
-// next heartbeat waits for these: the rest comes after it.
+// Sends the metaserver a limited number of reports of replicas that are bad or need a recovery. The next heartbeat
+// waits for this call, so further reports are left for later calls. A report that fails does not hold up the others,
+// and is sent again later.
 Task<Status> Control::SendBadReports(std::shared_ptr<Connection> connection) {
   Status all;
   if (const std::set<InstanceId> again = node_.store->trust().TakeReportsToRepeat(); !again.empty())
@@ -430,7 +451,7 @@ Task<Status> Control::SendBadReports(std::shared_ptr<Connection> connection) {
   auto is_in_doubt = [](const pb::ReplicaReport& r) { return r.in_doubt(); };
   Trust::BadReports in_doubt = node_.store->trust().NextBadReports(kReportsAtOnce, is_in_doubt);
   std::ranges::move(in_doubt, std::back_inserter(reports));
-  std::deque<PendingReply> replies;  // all at once, as the next heartbeat waits for them
+  std::deque<PendingReply> replies;  // send all reports before awaiting any, because the next heartbeat waits for them
   for (const auto& [replica, why] : reports) {
     pb::ReportBadReplicaRequest request;
     request.set_server(server_);
@@ -444,8 +465,8 @@ Task<Status> Control::SendBadReports(std::shared_ptr<Connection> connection) {
     PendingReply& pending = replies[i];
     Result<Reply> reply = co_await pending;
     if (stopping_ || connection->closed()) break;
-    if (reply && replica.bad())
-      told_.insert(KeyOfReport(replica));  // what needs a recovery is told until there was one
+    // Report a bad replica only once. A replica that needs a recovery is reported until it has had one.
+    if (reply && replica.bad()) told_.insert(KeyOfReport(replica));
     if (!reply) all = Fail(std::move(reply).error());
   }
   co_return all;
@@ -472,7 +493,8 @@ Task<void> Control::ReportScrubbed(std::vector<uint64_t> chunks) {
 }
 
 Task<void> Control::SendInventory(std::shared_ptr<Connection> connection) {
-  // When the inventory ends, the metaserver takes every replica of which it has heard nothing else for good.
+  // Report all bad replicas first. When the inventory ends, the metaserver assumes that every replica without a report
+  // is good.
   reporting_all_ = true;
   Status status = co_await SendAllBadReports(connection);
   reporting_all_ = false;
@@ -482,10 +504,11 @@ Task<void> Control::SendInventory(std::shared_ptr<Connection> connection) {
     status = co_await SendDigests(connection);
   }
   if (!status && !stopping_) LogWarning("the inventory could not be sent completely: {}", status.error().message);
-  inventory_running_ = false;  // the next heartbeat asks again
+  inventory_running_ = false;  // after a failure, the metaserver asks again in a later heartbeat response
 }
 
-// The rest is the metaserver's: it calls COMPARE_REPLICAS.
+// Tells the metaserver that this server is ready to have its replica list compared. The metaserver then drives the
+// comparison, by calling COMPARE_REPLICAS.
 Task<Status> Control::SayReady(std::shared_ptr<Connection> connection) {
   pb::InventoryReadyRequest request;
   request.set_server(server_);
@@ -496,13 +519,14 @@ Task<Status> Control::SayReady(std::shared_ptr<Connection> connection) {
   co_return Status();
 }
 
-// For an older metaserver.
+// Sends the inventory to an older metaserver, which lacks COMPARE_REPLICAS: first a digest of each bucket of chunks,
+// then the replicas of the buckets that differ.
 Task<Status> Control::SendDigests(std::shared_ptr<Connection> connection) {
   pb::InventoryDigestRequest request;
   request.set_server(server_);
   for (uint32_t bucket = 0; bucket < ReplicaStore::kBuckets; ++bucket) {
     request.add_digests(node_.store->Digest(bucket));
-    if (bucket % 16 == 15) co_await loop_.Yield();  // heartbeats go before
+    if (bucket % 16 == 15) co_await loop_.Yield();  // let heartbeats run
   }
   Payload nothing;
   auto reply = co_await CallTyped<pb::InventoryDigestResponse>(connection, pb::INVENTORY_DIGEST, request,
@@ -521,7 +545,7 @@ Task<Status> Control::SendBucket(std::shared_ptr<Connection> connection, uint32_
   std::vector<pb::ReplicaReport> reports;
   for (const auto& disk : node_.store->disks()) {
     std::ranges::move(node_.store->Bucket(*disk, bucket), std::back_inserter(reports));
-    co_await loop_.Yield();  // heartbeats go before
+    co_await loop_.Yield();  // let heartbeats run
   }
   auto next = reports.begin();
   do {

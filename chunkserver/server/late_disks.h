@@ -22,8 +22,8 @@ class LateDisks {
   // `appeared` is called when a disk has been mounted at one of `directories`: at most once, on that disk's thread.
   LateDisks(Files& files, const std::vector<DataDirectory>& directories, std::function<void()> appeared);
 
-  // For each disk that has failed or was missing at startup, checks on that disk's thread whether another data
-  // directory of this server has been mounted at its path. `disks` must be in the order of the constructor's
+  // For each disk that has failed, or was missing or empty at startup, checks on that disk's thread whether another
+  // data directory of this server has been mounted at its path. `disks` must be in the order of the constructor's
   // `directories`. Does not block.
   void Look(const std::vector<std::unique_ptr<Disk>>& disks, const std::string& server_uuid);
 

@@ -1,5 +1,5 @@
-// Which replicas should lie on another disk of this server. The metaserver has them copied there
-// (metaserver/balance/mover.h).
+// Chooses the replicas that should move to another disk of this server. Heartbeats report them, and the metaserver
+// orders the moves (metaserver/balance/mover.h).
 #include <algorithm>
 
 #include "chunkserver/store/store.h"
@@ -9,9 +9,10 @@
 namespace shoal {
 namespace {
 
-constexpr double kUneven = 0.02;                 // of their capacity: disks may differ so much
-constexpr size_t kFromFullest = 8;               // told at once, for evenness
-const size_t kBadPassed = TestCap<size_t>(256);  // in search of others, by one call
+constexpr double kUneven = 0.02;    // disks are rebalanced if their fill ratios differ by more than this
+constexpr size_t kFromFullest = 8;  // most replicas per call that are proposed for a move off the fullest disk
+// Extra index entries to read per call, so that bad replicas can be skipped.
+const size_t kBadPassed = TestCap<size_t>(256);
 
 double Fill(const pb::DiskReport& disk, uint64_t more) {
   return disk.capacity_bytes()
@@ -19,8 +20,9 @@ double Fill(const pb::DiskReport& disk, uint64_t more) {
              : 1;
 }
 
-// With their fills as their used bytes, unless they share a file system: moves within one don't change how full that
-// is.
+// Returns the disks' reports, with used_bytes set to the figure to balance by. Normally that is DiskUsage::filled.
+// Directories that share a file system keep the size of their own replicas, because moves between them don't change how
+// full the file system is.
 std::vector<pb::DiskReport> ReportsForBalance(const std::vector<std::unique_ptr<Disk>>& disks) {
   std::vector<pb::DiskReport> reports;
   for (const auto& disk : disks) reports.push_back(disk->Report());
@@ -31,7 +33,8 @@ std::vector<pb::DiskReport> ReportsForBalance(const std::vector<std::unique_ptr<
   return reports;
 }
 
-// Neighbours in the index, from a random one on, and round its end.
+// Appends up to `count` of the disk's replicas to `leaving`, skipping bad ones. Takes consecutive index entries from a
+// random start, and wraps around at the end.
 void AddLeaving(const Disk& disk, uint64_t random, size_t count, std::vector<ReplicaIndex::Name>* leaving) {
   const ReplicaIndex::Name from = disk.index().Sample(random);
   const size_t wanted = count + kBadPassed;
@@ -44,7 +47,8 @@ void AddLeaving(const Disk& disk, uint64_t random, size_t count, std::vector<Rep
     if (count-- == 0) return;
     leaving->push_back(entry.name());
   }
-  // The move that fails tells why the drain does not end.
+  // If a draining disk has only bad replicas to offer, propose one anyway. Its move fails, and the error shows why the
+  // drain does not finish.
   const bool all_bad = std::ranges::all_of(entries, [](const IndexEntry& entry) { return entry.bad; });
   if (disk.draining() && all_bad && !entries.empty()) leaving->push_back(entries.front().name());
 }
@@ -58,7 +62,7 @@ void ReplicaStore::SetDraining(const std::vector<std::string>& paths) {
 std::vector<std::pair<ChunkId, InstanceId>> ReplicaStore::Leaving(size_t max, uint64_t random) const {
   std::vector<std::pair<ChunkId, InstanceId>> leaving;
   const Disk *fullest = nullptr, *emptiest = nullptr;
-  pb::DiskReport full, empty;  // of these
+  pb::DiskReport full, empty;  // the reports of `fullest` and `emptiest`
   const std::vector<pb::DiskReport> reports = ReportsForBalance(disks_);
   for (size_t i = 0; i < disks_.size(); ++i) {
     const std::unique_ptr<Disk>& disk = disks_[i];
@@ -72,7 +76,7 @@ std::vector<std::pair<ChunkId, InstanceId>> ReplicaStore::Leaving(size_t max, ui
     if (!emptiest || Fill(report, 0) < Fill(empty, 0)) emptiest = disk.get(), empty = report;
   }
   if (!leaving.empty() || !fullest || fullest == emptiest) return leaving;
-  // Even if the largest chunk goes, the one that gets it must not be fuller than the other then.
+  // Allow a margin of two full chunks, so that no move makes the receiving disk fuller than the source.
   bool uneven = Fill(full, 0) - Fill(empty, 2 * kChunkSize) > kUneven;
   if (uneven) AddLeaving(*fullest, random, 1 + random % kFromFullest, &leaving);
   return leaving;

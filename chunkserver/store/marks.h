@@ -32,7 +32,7 @@ class Marks {
   // the server's lease if it is not valid.
   Task<Status> Compare(std::shared_ptr<Connection> connection, bool registered);
   // Reports write progress and possibly outdated replicas to the metaserver until the connection ends. Call after
-  // registering. A busy directory's progress counter is raised once per `interval`.
+  // registering. A busy directory's progress counter is normally raised once per `interval`.
   Task<void> Keep(std::shared_ptr<Connection> connection, Duration interval);
   // Makes the running Keep coroutine return.
   void Stop();

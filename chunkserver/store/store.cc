@@ -11,7 +11,7 @@
 namespace shoal {
 namespace {
 
-const size_t kHeadersAtOnce = TestCap<size_t>(64);  // read in one go, before others get their turn
+const size_t kHeadersAtOnce = TestCap<size_t>(64);  // replica headers read per job, so that syncs can run in between
 constexpr Duration kHeaderRetry = 100ms;
 
 }  // namespace
@@ -29,7 +29,7 @@ ReplicaStore::~ReplicaStore() { Stop(); }
 
 void ReplicaStore::Start() {
   std::vector<std::thread> scans;
-  headers_left_.fetch_add(static_cast<int64_t>(disks_.size()));  // the scans themselves
+  headers_left_.fetch_add(static_cast<int64_t>(disks_.size()));  // one for each disk, until all its headers are read
   for (auto& disk : disks_) scans.emplace_back([this, &disk] { ScanDisk(*disk); });
   for (auto& scan : scans) scan.join();
 }
@@ -102,12 +102,13 @@ void ReplicaStore::ReadHeaders(Disk& disk, std::shared_ptr<std::vector<Name>> na
   disk.syncs().Push([this, &disk, names, next, said] { ReadHeaders(disk, names, next, said); });
 }
 
-// An error: nothing can be said of it now, as too many files are open, or memory is short.
+// Reads one replica's header at startup, updates the index, and reports any fault in the replica. Fails only if
+// descriptors or memory have run out; the caller then tries again.
 Status ReplicaStore::ReadOneHeader(Disk& disk, const Name& name) {
   const auto [chunk, instance] = name;
   const std::optional<FileTimes> times = disk.index_file().SettledTimes(name);
   auto file = disk.OpenReplica(chunk, instance, false);
-  if (!file && file.error().code == ErrorCode::kNotFound) return {};  // dropped meanwhile
+  if (!file && file.error().code == ErrorCode::kNotFound) return {};  // the replica was deleted since the scan
   Status readable, undamaged;
   bool in_doubt = false, dirty = false;
   ChunkVersion version;
@@ -120,13 +121,16 @@ Status ReplicaStore::ReadOneHeader(Disk& disk, const Name& name) {
     if (loaded) sequence = (*loaded)->sequence();
     if (loaded && (*loaded)->header().part) {
       NotePart(disk, name, (*loaded)->header().part);
-      if (!disk.failed()) (void)disk.AllowParts();  // its identity file may be a copy of another directory's
+      // Record that the directory holds erasure-coded parts. Its identity file may not say so, if it was copied from
+      // another directory.
+      if (!disk.failed()) (void)disk.AllowParts();
     }
     if (loaded && readable && times) disk.index_file().Learn(*times, **loaded);
     in_doubt = loaded && readable && (*loaded)->in_doubt();
     dirty = loaded && readable && (*loaded)->dirty_regions().any();
     if (!loaded && readable) readable = Fail(loaded.error());
-    // A replica may list a lost block that has been overwritten since. That counts only where no list says more.
+    // The file may still list a block as lost after a client has overwritten it with good data. So believe the file's
+    // list only for an erasure-coded part, or if DIR/damaged, the saved list of damaged replicas, was not loaded.
     const bool has_lost = loaded && (*loaded)->has_lost() && ((*loaded)->header().part || !disk.damaged().was_loaded());
     if (has_lost || (loaded && disk.damaged().Has({chunk, instance})))
       undamaged = Fail(ErrorCode::kCorrupt, "it was found damaged before this server started");
@@ -137,7 +141,7 @@ Status ReplicaStore::ReadOneHeader(Disk& disk, const Name& name) {
   }
   if (!readable && readable.error().code == ErrorCode::kOverloaded) return readable;
   disk.index().Update(name, [&](IndexEntry& entry) {
-    if (!entry.version) entry.version = version;  // a newer one, from a request, counts
+    if (!entry.version) entry.version = version;  // keep a version that a request has set meanwhile
     if (!entry.sequence) entry.sequence = sequence;
     if (!readable) entry.bad = true;
   });
@@ -161,8 +165,8 @@ void ReplicaStore::NotePart(Disk& disk, const Name& name, const PartLabel& part)
   disk.history().suspects().Remove(name);
 }
 
-// A file that was put in the place of another one, while this process knew of that, is another time's or another
-// replica's.
+// Returns false if `file` has another inode number than this process first saw for the replica. The file was then
+// replaced, and may be an old copy or belong to another replica. Records the number if none is known yet.
 bool ReplicaStore::IsItsFile(Disk& disk, const Name& name, DiskFile& file) {
   const uint64_t number = file.Number();
   bool same = true;
@@ -174,7 +178,9 @@ bool ReplicaStore::IsItsFile(Disk& disk, const Name& name, DiskFile& file) {
   return same;
 }
 
-// Whether nobody has counted or dropped it before: after a start, drops come while headers are still being read.
+// Marks the replica's size as accounted for in the disk's used bytes, and returns true if it was not marked yet. After
+// startup, a deletion can arrive before the replica's header is read, and must not subtract a size that was never
+// added.
 bool ReplicaStore::Count(Disk& disk, const Name& name) {
   bool first = false;
   disk.index().Update(name, [&](IndexEntry& entry) {
@@ -236,7 +242,8 @@ void ReplicaStore::Erase(const Replica& replica) {
   Shard& shard = ShardOf(replica.chunk);
   const MutexLock lock(shard.mutex);
   const auto live = shard.replicas.find(replica.name());
-  if (live == shard.replicas.end() || live->second.get() != &replica) return;  // a drop that was repeated
+  // Already erased, as after a repeated deletion.
+  if (live == shard.replicas.end() || live->second.get() != &replica) return;
   shard.replicas.erase(live);
   replica.disk.index().Update(replica.name(), [](IndexEntry& entry) { entry.listed = false; });
   replica.disk.history().suspects().Remove(replica.name());

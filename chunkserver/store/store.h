@@ -20,92 +20,104 @@
 
 namespace shoal {
 
-// What is on the disks (each has a ReplicaIndex): finds, opens, makes and deletes replicas. A
-// replica has a Replica only while somebody holds that, its file is open, or it has more to remember than an IndexEntry
-// can. Owner: the server. Any thread; what may touch a disk says so.
+// Finds, opens, creates and deletes the replicas on a chunkserver's disks. Each replica has a compact entry in its
+// disk's index. It needs a Replica object only while somebody references that, its file is open, or it has state that
+// the index entry can't hold. Owned by the server. Methods may be called on any thread unless noted.
 class ReplicaStore {
  public:
-  // `pack_bytes`: new replicas whose data ends there or before are packed (Packs).
+  // A new replica whose data ends within the first `pack_bytes` bytes is stored in a file shared with other small
+  // replicas (see Packs).
   ReplicaStore(std::vector<std::unique_ptr<Disk>> disks, size_t open_files, ChunkMetrics& metrics, Trust::BadSink sink,
                uint64_t pack_bytes = kMaxPackedBytes);
   ~ReplicaStore();
 
-  // Finds all replicas, the disks side by side (blocks), and goes on to read the headers that it must (Disk::Scan) on
-  // the disks' threads. A disk that can't be listed is marked failed.
+  // Scans all disks in parallel, and blocks until their replicas are listed. The replica headers that must still be
+  // read are then read in the background. A disk that can't be listed is marked as failed.
   void Start();
-  // Ends the reading of headers and waits for the disks' threads. `cleanly`: then syncs everything, and marks the disks
-  // for which that succeeded (RunMark), and saves their indexes (IndexFile).
+  // Stops reading replica headers and waits for the disks' threads. If `cleanly` is set, then syncs each disk, records
+  // a clean stop on those where that succeeded, and saves each working disk's cache of headers (DIR/index).
   void Stop(bool cleanly = false);
 
-  // Until it is known, replicas of any cluster are taken.
+  // Sets the cluster that replicas must belong to. Until it is set, replicas of any cluster are accepted.
   void SetCluster(const std::string& uuid);
   std::string cluster() const;
 
-  // Instance zero: whichever is there, and is not known to be a part. Null: none.
+  // Returns the replica, or null if there is none. An `instance` of zero selects the chunk's newest replica on this
+  // server that is not known to be an erasure-coded part.
   std::shared_ptr<Replica> Find(ChunkId chunk, InstanceId instance);
-  // The replica, or a new one on that disk, whose file its first write will make.
+  // Returns the replica if it exists, and otherwise adds a new one on `disk`. The new replica's first write creates its
+  // file.
   Result<std::shared_ptr<Replica>> FindOrCreate(ChunkId chunk, InstanceId instance, ChunkVersion version, Disk& disk);
-  // Where a new replica with that many bytes would go. kNoSpace when no disk has room, kIo when all have failed.
-  // Drawn at random, by free space and against long queues; but a copy of a `chunk` that is here already is being moved
-  // (Leaving), and goes to the emptiest disk.
+  // Chooses the disk for a new replica of `bytes` bytes. The choice is random, and favours disks with much free space
+  // and short queues. But if this server already has a replica of `chunk`, it is being moved between disks, so the
+  // emptiest disk is chosen. Returns kNoSpace if no disk has room, and kIo if all have failed.
   Result<Disk*> ChooseDisk(uint64_t bytes, UseReserve use, ChunkId chunk = {});
-  // Which disks operators want empty.
+  // Marks the disks at `paths` as being emptied at an operator's request, and all other disks as not.
   void SetDraining(const std::vector<std::string>& paths);
-  // Some replicas that should lie on another disk, where ChooseDisk puts the next copy: those on draining disks, else a
-  // few of the fullest while it is much fuller than the emptiest. `random` says which.
+  // Returns some replicas that should move to another disk of this server: up to `max` from disks that are being
+  // drained, or else a few from the fullest disk if it is much fuller than the emptiest. `random` selects among them.
   std::vector<std::pair<ChunkId, InstanceId>> Leaving(size_t max, uint64_t random) const;
-  // A finished copy, durable under its name; `file` replaces the one it was made in. kExists if there is one of that
-  // instance.
+  // Adds a finished copy of a replica to the store. The copy must already be durable under its final name, and `file`
+  // replaces the temporary file in which it was built. Returns kExists if the store already has that instance.
   Status Add(std::shared_ptr<Replica> replica, std::unique_ptr<ReplicaFile> file);
 
-  // On a disk thread. Opens the file and reads its header, if that was not done. kNoReplica, kCorrupt, kIo, ...
+  // Opens the replica's file and reads its header, unless the file is open already. Errors include kNoReplica, kCorrupt
+  // and kIo. Call on a disk thread.
   Status Load(const std::shared_ptr<Replica>& replica);
-  // On a disk thread: that what stands under its name is the file that is open, which by itself shows nothing of that.
-  // kNoReplica, kCorrupt: another would be found after a restart.
+  // Checks that the replica's path still leads to the file `open`, which a restart would otherwise not find. Reads
+  // through the descriptor can't reveal that. Returns kNoReplica if the file was deleted, and kCorrupt if it was
+  // replaced. Call on a disk thread.
   Status CheckName(const Replica& replica, DiskFile& open);
-  // On a disk thread, with Replica::io held: makes the file of a replica that does not exist yet. `blocks`: where
-  // the data of its first write ends.
+  // Creates the file of a new replica, whose first write ends after `blocks` blocks. Call on a disk thread, with
+  // Replica::io held.
   Status CreateFile(const std::shared_ptr<Replica>& replica, uint32_t blocks = 0);
-  // Whether a new replica whose data ends after so many blocks is packed.
+  // Returns whether a new replica whose data ends after `blocks` blocks is stored in a file shared with other small
+  // replicas.
   bool IsSmall(uint32_t blocks) const { return blocks > 0 && uint64_t{blocks} * kBlockSize <= pack_bytes_; }
-  // On a disk thread: as Syncer::SyncDisk. An earlier sync that failed is told, too, once. kNotReady: the headers
-  // have not all been read yet.
+  // Syncs all writes on `disk`, like Syncer::SyncDisk. Also returns, once, the error of an earlier sync that failed.
+  // Returns kNotReady while replica headers are still being read after startup. Call on a disk thread.
   Status SyncAll(Disk& disk);
-  // What is done for each disk with every heartbeat, on its own threads: its space, WriteBack, CleanIdle,
-  // Packs::Clean, ReleaseIdle, its IndexFile. One that hangs keeps its last report, and no other waiting.
+  // Starts periodic maintenance on each disk's own threads; called with every heartbeat. Among other things, it
+  // measures free space, syncs old writes, clears dirty flags, frees idle Replica objects and saves DIR/index. A disk
+  // whose last round has not finished is skipped, so a hung disk delays no other.
   void Upkeep(Duration write_back_after, Duration clean_after);
-  // Forgets a replica, and leaves its file if it has one. A later write to it gives kNoReplica.
+  // Removes a replica from the store, but does not delete its file. Writes through the old Replica object then fail
+  // with kNoReplica.
   void Forget(const std::shared_ptr<Replica>& replica);
-  // Deletes the file, durably (many at once: NameSync), and forgets the replica; `done` is called on a disk thread.
-  // After an error it is still there, dropped for everybody, for a repetition.
+  // Durably deletes the replica and removes it from the store, then calls `done` on a disk thread. Concurrent deletions
+  // share syncs. After an error the replica stays in the store, unusable, so that the deletion can be retried.
   void Drop(const std::shared_ptr<Replica>& replica, NameSync::Done done);
-  // Those that were set aside serve again: restored metadata may name any of them.
+  // Returns to service the replicas that the metaserver had taken out of service. Called after a restore of the
+  // metadata, which may refer to any of them.
   void EndSetAside();
 
   bool Has(const Disk& disk, ChunkId chunk, InstanceId instance) const;
-  // Whoever goes through all replicas gives each back: one that nobody has used but to read it is forgotten as far as
-  // it takes memory and a descriptor.
+  // Closes the replica's file and frees its Replica object, if it has only been read and nobody else uses it. Code that
+  // visits all replicas, such as scrubbing, calls this for each one, to save memory and descriptors.
   void LetGo(std::shared_ptr<Replica> replica);
-  // Releases the Replicas that are closed, synced, sound and held by nobody, of one in `share` chunks, by turns.
-  // When it finds none, and much was freed before, it gives the free memory back to the system.
+  // Frees the Replica objects that are closed, synced, undamaged and unreferenced. Each call covers 1/`share` of the
+  // chunks, round-robin. If it finds none, and many were freed earlier, it returns free heap memory to the system.
   void ReleaseIdle(size_t share = 1);
 
-  // These three on a disk thread. All that are on that disk now become suspects: their number.
+  // SuspectAll marks the disk's replicas, except erasure-coded parts, as possibly outdated, and returns their number.
+  // ForgetAll removes the disk's replicas from the store, and keeps their files. Call both on a disk thread.
   size_t SuspectAll(Disk& disk);
   void ForgetAll(Disk& disk);
-  // The last process may have written to the chunk after the state in which the directory is.
+  // Marks the chunk's replicas on `disk` as needing a recovery, because they may lack a write that the previous server
+  // process made. Call on a disk thread.
   void DoubtTouched(Disk& disk, ChunkId chunk);
-  ChunkVersion VersionOf(ChunkId chunk, InstanceId instance);  // any thread; zero: not known
+  ChunkVersion VersionOf(ChunkId chunk, InstanceId instance);  // returns zero if unknown; any thread
 
-  // The inventory: whether all headers have been read; a digest for each bucket; what is in a bucket.
-  // What lies on a failed disk is bad, and left out of the digests: so the metaserver asks for the bucket, and has it
-  // copied anew.
+  // These methods serve the inventory, in which the metaserver compares this server's replicas with its records. It can
+  // start once all replica headers have been read. The chunks are divided into buckets, each with a digest. Replicas on
+  // a failed disk are left out of the digests, so the metaserver asks for their buckets, finds them reported as bad,
+  // and has them replaced.
   bool inventory_ready() const { return headers_left_.load() == 0; }
   static constexpr uint32_t kBuckets = 256;
   uint64_t Digest(uint32_t bucket) const;
-  std::vector<pb::ReplicaReport> Bucket(const Disk& disk, uint32_t bucket) const;  // goes through all its replicas
-  // The same reports, of the chunks from that one on, by chunk, then instance: `max` of them, and the rest of the last
-  // chunk's. Fewer: there are no more.
+  std::vector<pb::ReplicaReport> Bucket(const Disk& disk, uint32_t bucket) const;  // scans the disk's whole index
+  // Returns reports of the replicas of chunk `from` and higher, sorted by chunk and instance. Stops after `max`
+  // reports, but always completes the last chunk. Fewer than `max` means that there are no more.
   std::vector<pb::ReplicaReport> ListFrom(ChunkId from, size_t max) const;
 
   const std::vector<std::unique_ptr<Disk>>& disks() const { return disks_; }
@@ -115,8 +127,8 @@ class ReplicaStore {
 
  private:
   using Name = ReplicaIndex::Name;
-  // The Replicas of some chunks. Its lock is held while one of those chunks gains or loses a replica or a Replica; it
-  // is taken after that of OpenFiles, and before a replica's.
+  // The Replica objects of a subset of the chunks. `mutex` is held while a replica of those chunks, or its object, is
+  // added or removed. Lock it after the mutex of OpenFiles, and before a replica's.
   struct Shard {
     Mutex mutex;
     std::map<Name, std::shared_ptr<Replica>> replicas SHOAL_GUARDED_BY(mutex);
@@ -143,8 +155,8 @@ class ReplicaStore {
   const uint64_t pack_bytes_;
   ChunkMetrics& metrics_;
   std::array<Shard, kBuckets> shards_;
-  std::atomic<size_t> next_shard_{0};  // of ReleaseIdle
-  std::atomic<uint64_t> freed_{0};     // replicas for which memory was taken and freed, since it was last given back
+  std::atomic<size_t> next_shard_{0};  // where ReleaseIdle continues
+  std::atomic<uint64_t> freed_{0};     // Roughly for how many replicas memory was freed since the last malloc_trim.
   std::atomic<int64_t> headers_left_{0};
   std::atomic<bool> stopping_{false};
   Trust trust_;

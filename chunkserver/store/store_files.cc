@@ -1,4 +1,4 @@
-// The part of ReplicaStore that touches the disks: opening, making and deleting replica files.
+// The methods of ReplicaStore that touch the disks: opening, creating and deleting replica files, and periodic upkeep.
 #include <fmt/format.h>
 
 #include "chunkserver/disk/disk_error.h"
@@ -10,7 +10,9 @@
 namespace shoal {
 
 Status ReplicaStore::Load(const std::shared_ptr<Replica>& replica) {
-  if (replica->FileFor(ReplicaUse::kOpen)) return {};  // without `io`: reads that overlap may never leave it free
+  // Check for an open file before locking `io`, because overlapping reads could keep this thread from ever getting that
+  // lock.
+  if (replica->FileFor(ReplicaUse::kOpen)) return {};
   std::unique_lock io(replica->io);
   TRY(replica->Check(ReplicaUse::kOpen));
   if (replica->file()) return {};
@@ -28,7 +30,7 @@ Status ReplicaStore::Load(const std::shared_ptr<Replica>& replica) {
     Error why = loaded.error().code == ErrorCode::kNotFound
                     ? Error{ErrorCode::kNoReplica, "the replica's file is missing: " + loaded.error().message}
                     : replica->disk.JudgeUnreadable(replica->chunk, replica->instance, loaded.error());
-    // Too many open files, no memory, ...: says nothing about the replica.
+    // Don't mark the replica as bad after a temporary error, such as a lack of descriptors or memory.
     bool lasting =
         IsBadReplica(why.code) || why.code == ErrorCode::kWrongCluster || why.code == ErrorCode::kNotSupported;
     if (lasting) trust_.MarkBad(replica, why);
@@ -69,7 +71,9 @@ Status ReplicaStore::CheckName(const Replica& replica, DiskFile& open) {
   }
   Page page;
   auto n = (*file)->ReadDisk(0, page);
-  if (!n && n.error().code == ErrorCode::kIo) return {};  // a damaged page, as others are (ReplicaFile::CheckPages)
+  // An unreadable header page is ordinary damage, which ReplicaFile::CheckPages reports. It does not show that the file
+  // was replaced.
+  if (!n && n.error().code == ErrorCode::kIo) return {};
   if (!n) return Fail(n.error());
   auto header = ReplicaHeader::Decode(page);
   if (*n < page.size() || !header || (header->chunk == replica.chunk && header->instance == replica.instance))
@@ -132,7 +136,7 @@ void ReplicaStore::Upkeep(Duration write_back_after, Duration clean_after) {
 }
 
 void ReplicaStore::Drop(const std::shared_ptr<Replica>& replica, NameSync::Done done) {
-  replica->Drop();  // first, so that its reads come to an end
+  replica->Drop();  // refuse new reads first, so that the deletion can get the replica's locks
   replica->disk.removals().Push([this, replica, done = std::move(done)]() mutable {
     Disk& disk = replica->disk;
     const Result<bool> packed = Remove(replica);
@@ -146,7 +150,8 @@ void ReplicaStore::Drop(const std::shared_ptr<Replica>& replica, NameSync::Done 
   });
 }
 
-// True: it was packed.
+// Deletes the replica from its disk, without syncing. Returns true if it was in a pack (a file shared by small
+// replicas).
 Result<bool> ReplicaStore::Remove(const std::shared_ptr<Replica>& replica) {
   Disk& disk = replica->disk;
   std::lock_guard sync(replica->sync);

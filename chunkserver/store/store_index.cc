@@ -9,7 +9,7 @@
 namespace shoal {
 namespace {
 
-constexpr uint64_t kWorthTrimming = 1024;  // call malloc_trim only once this many Replica objects were freed
+constexpr uint64_t kWorthTrimming = 1024;  // call malloc_trim only once the memory of this many replicas was freed
 
 pb::ReplicaReport ReportOfEntry(const Disk& disk, const IndexEntry& entry) {
   pb::ReplicaReport report;

@@ -5,8 +5,8 @@
 
 namespace shoal {
 
-// Syncs replicas and clears their dirty flags. Owned by the ReplicaStore. All methods except SyncSoon block, and must
-// run on the disk's threads.
+// Syncs replicas and clears their dirty flags. Owned by the ReplicaStore. All methods except SyncSoon block. They run
+// on the disk's threads, except Finish, which is called after those threads have ended.
 class Syncer {
  public:
   using Held = std::shared_ptr<Replica>;

@@ -65,8 +65,9 @@ class Trust {
   // Returns the replicas in which writes have overwritten lost blocks (good on no replica) since the last call.
   // Reporting them to the metaserver again triggers a recovery, which finds out what damage remains.
   std::set<InstanceId> TakeReportsToRepeat();
-  // Returns false if a write or sync of a replica on `disk` has failed. The shutdown must then not be recorded as
-  // clean, or the next startup would trust that replica's file.
+  // Returns false if a replica on `disk` is marked unusable for a reason other than corruption or a missing file, such
+  // as a failed write or sync. The shutdown must then not be recorded as clean, or the next startup would trust that
+  // replica's file.
   bool AllTrusted(const Disk& disk) const;
 
  private:
@@ -74,7 +75,7 @@ class Trust {
 
   ChunkMetrics& metrics_;
   const BadSink sink_;
-  mutable Mutex mutex_;  // lock order: after all other locks, except a Replica's internal mutex
+  mutable Mutex mutex_;  // Lock order: after Replica::sync and Replica::io, and before a Replica's internal mutex.
   std::map<const Replica*, std::pair<pb::ReplicaReport, Error>> bad_ SHOAL_GUARDED_BY(mutex_);
   std::map<const Replica*, pb::ReplicaReport> in_doubt_ SHOAL_GUARDED_BY(mutex_);
   std::set<InstanceId> to_repeat_ SHOAL_GUARDED_BY(mutex_);
