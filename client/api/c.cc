@@ -1,4 +1,5 @@
-// The calls of the C interface (client/include/shoal/shoal.h) that have POSIX counterparts. They wrap the C++ API.
+// The basic calls of the C interface (client/include/shoal/shoal.h): connecting, files, attributes and names. They wrap
+// the C++ API.
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>

@@ -1,4 +1,4 @@
-// The calls of the C interface that have no POSIX counterpart.
+// The C interface: shared connections, progress callbacks, ACLs, copies, data locations and whole trees.
 #include <vector>
 
 #include "client/api/c_objects.h"

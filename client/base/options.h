@@ -19,13 +19,15 @@ struct ClientOptions {
   std::string name = "client";  // the client's name in `shoal status`, such as "mount:/mnt/x"
   std::string subdir;           // the directory that this client sees as its root; "" or "/": the whole file system
   Duration timeout = kMountTimeout;  // how long an operation waits for an absent metaserver or chunkservers
-  // Whether to open a session with the metaserver. Without one, only ClusterStatus, ListServers, StatPath, Fsck and
-  // Scrub may be called.
+  // Whether to open a session with the metaserver. Without one, the client can make administrative calls, such as
+  // ClusterStatus and ListServers, but can't use files.
   bool open_session = true;
-  size_t write_memory = 64 << 20;  // limit on all unacknowledged write bytes; writers wait above it
-  size_t gather_bytes = kMaxIo;    // a chunk's buffered writes are sent once they reach this size
-  Duration gather_age = 1s;        // buffered writes are sent once they are this old
-  bool flush_on_close = false;     // if true, closing a file waits until its buffered writes are flushed
+  // Limit on buffered and unacknowledged write bytes; writers wait above it. While a file's chunkservers are
+  // unavailable, other files may exceed it by about half.
+  size_t write_memory = 64 << 20;
+  size_t gather_bytes = kMaxIo;  // a chunk's buffered writes are sent once they reach this size
+  Duration gather_age = 1s;      // buffered writes are sent once they are this old
+  bool flush_on_close = false;   // if true, closing a file waits until its buffered writes are flushed
   // Bytes fetched ahead of a sequential reader; 0 disables that. A value up to kSmallFileBytes enables read-ahead only
   // for small files (FilePrefetcher) and for series of small reads.
   size_t read_ahead = 4 << 20;
@@ -34,7 +36,7 @@ struct ClientOptions {
   Duration hedge_after = 400ms;
   Duration read_try = 1500ms;
   // How long to wait for the answer to a write, from its arrival at the chunkserver, before asking the metaserver to
-  // recover the chunk.
+  // recover the chunk. Synced writes, retries and writes to slow servers get longer.
   Duration write_try = 2s;
   Duration avoid_server = 5s;  // after a chunkserver was slow or unreachable, reads prefer others for this long
   // Some metadata operations return to the program before the metaserver has executed them (client/cache/early.h). If

@@ -17,8 +17,8 @@ class SlowWaits {
   // Records a request that has ended, including its retries, if it was slow. `chunkserver` is the server's address, or
   // empty for the metaserver.
   void Note(pb::Method method, std::string_view chunkserver, SteadyTime began, SteadyTime ended = Now());
-  // Describes the longest waits since `began`, at most one per method and server: "1200 ms for READ_CHUNK at
-  // chunkserver a:7601, ...".
+  // Describes the three longest waits since `began`, at most one per method and server: "1200 ms for READ_CHUNK at
+  // chunkserver a:7610, ...".
   std::string Since(SteadyTime began) const;
   // Logs a slow call that has just ended, with the waits during it. Logs at most once in 5 seconds.
   void LogCall(std::string_view call, Duration took);

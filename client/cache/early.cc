@@ -1,4 +1,5 @@
-// Early operations on names.
+// Asynchronous create, mkdir, symlink, link, remove and rename: the client predicts the result, answers the program at
+// once, and sends the request to the metaserver in the background.
 #include "client/cache/early.h"
 
 #include <linux/fs.h>
@@ -17,7 +18,8 @@ bool IsDots(std::string_view name) { return name == "." || name == ".."; }
 
 Ownership OwnershipOf(const Attr& attr) { return {attr.mode, attr.uid, attr.gid}; }
 
-// An inode that `cred` has made there. MayMake lets neither an unknown default ACL nor a set-ID bit get this far.
+// Returns the predicted attributes of an inode that `cred` creates in `directory`. Requires that the directory's
+// default ACL is known, and that `mode` has no set-id bits; MayMake checks both.
 Attr NewAttr(InodeId inode, const Attr& directory, const Cred& cred, uint32_t mode, uint32_t umask,
              uint32_t default_copies, int64_t now) {
   const std::string_view default_acl = *AclOf(directory, kDefaultAcl);
@@ -37,7 +39,8 @@ Attr NewAttr(InodeId inode, const Attr& directory, const Cred& cred, uint32_t mo
   attr.copies = initial.copies;
   attr.atime_ns = attr.mtime_ns = attr.ctime_ns = attr.btime_ns = now;
   attr.change = initial.change;
-  attr.foreign_change = directory.foreign_change ? initial.change : 0;  // an older metaserver keeps none
+  // 0 with an older metaserver, which lacks this counter.
+  attr.foreign_change = directory.foreign_change ? initial.change : 0;
   attr.no_xattrs = attr.leased = true;
   if (initial.inherits_acl) {
     const ModeAndAcl inherited = InheritAcl(attr.mode, default_acl);
@@ -48,7 +51,8 @@ Attr NewAttr(InodeId inode, const Attr& directory, const Cred& cred, uint32_t mo
   return attr;
 }
 
-// A directory in which a name was made or removed; `directories`: how many more there are in it.
+// Returns a directory's attributes after a name in it was added or removed. `directories` is the change in its number
+// of subdirectories.
 Attr WithNewNames(Attr directory, int64_t now, int directories = 0) {
   directory.mtime_ns = directory.ctime_ns = now;
   directory.nlink += static_cast<uint32_t>(directories);
@@ -56,15 +60,16 @@ Attr WithNewNames(Attr directory, int64_t now, int directories = 0) {
   return directory;
 }
 
-// An inode that has got a name, or lost one.
+// Returns an inode's attributes with the new ctime and change counter that a link, unlink or rename gives it.
 Attr Touched(Attr attr, int64_t now) {
   attr.ctime_ns = now;
   ++attr.change;
   return attr;
 }
 
-// Whether the metaserver has the file as it is known here when it gets the next request: bytes may be on their way to
-// the chunkservers, but it hears of them later.
+// Returns whether the metaserver's record of the file will still match the client's when the next request arrives: no
+// truncation, commit or similar change is in flight. Writes to the chunkservers don't matter, as the metaserver learns
+// of them only later.
 bool IsAsTold(const StatePtr& state) { return !state || (!state->writes_blocked && !state->uncommitted.IsUnderWay()); }
 
 bool MayFollowCommit(const InodeState& state) {
@@ -78,9 +83,10 @@ Attr Unlinked(Attr attr, int64_t now) {
 
 }  // namespace
 
-// ---- what is known ----
+// ---- deciding whether the result of an operation can be predicted ----
 
-// The directory, if names may be changed there without asking. Null: ask.
+// Returns the directory's attributes if this client has its exclusive lease and `cred` may change names in it.
+// Otherwise returns null, and the caller must ask the metaserver.
 const Attr* AsyncOperations::OwnDirectory(const Cred& cred, InodeId id) const {
   const Attr* directory = core_.leases.Own(id);
   const bool may =
@@ -88,7 +94,8 @@ const Attr* AsyncOperations::OwnDirectory(const Cred& cred, InodeId id) const {
   return may ? directory : nullptr;
 }
 
-// The same if this name can be made there: it is known that there is none.
+// Returns the attributes of `parent` if `name` can be created there without waiting for the metaserver, or else null.
+// Among other things, the client must know that the name does not exist.
 const Attr* AsyncOperations::MayMake(const Cred& cred, InodeId parent, const std::string& name, uint32_t mode) const {
   const Attr* directory =
       IsPossible(cred) && !IsDots(name) && !(mode & kSpecialBits) ? OwnDirectory(cred, parent) : nullptr;
@@ -96,23 +103,26 @@ const Attr* AsyncOperations::MayMake(const Cred& cred, InodeId parent, const std
   return known && !*known ? directory : nullptr;
 }
 
-// The same for what a name is, if it can be removed. Null: ask, or there is none.
+// Returns the attributes of the inode that `name` refers to, if the name can be removed without waiting for the
+// metaserver, or else null. `behind_commit` is for a rename that follows a still unanswered commit of the file's size.
 const Attr* AsyncOperations::OwnVictim(const Cred& cred, const Attr& directory, const std::string& name,
                                        bool behind_commit) const {
   const InodeId* known = names_.Find(directory.inode, name);
   const Attr* victim = known && *known ? core_.leases.Own(*known) : nullptr;
-  // An area may have snapshots.
+  // A directory with `is_area` set may have snapshots, so leave its removal to the metaserver.
   if (!victim || victim->nlink == 0 || victim->is_area || !IsUnrestricted(*victim) ||
       !StickyAllows(OwnershipOf(directory), OwnershipOf(*victim), cred.uid))
     return nullptr;
   const StatePtr state = core_.Find(*known);
   if (behind_commit) return state && MayFollowCommit(*state) ? victim : nullptr;
-  // The last name takes the data along, so nothing of it may be on its way. Times can follow while it is open.
+  // Removing a file's last name deletes its data, so no write may be pending then. Uncommitted timestamps are allowed
+  // while the file is open for writing, since they can still be committed later.
   const bool stored = !state || state->IsClean() || (!state->HasUnstored() && state->write_handles > 0);
   return IsAsTold(state) && (stored || victim->nlink > 1) ? victim : nullptr;
 }
 
-// None: the metaserver must be asked.
+// Returns a reserved inode number for a new inode in `directory`, and charges the inode to the client's share of the
+// quota. Returns zero if quota or numbers have run out; the caller must then ask the metaserver.
 InodeId AsyncOperations::NumberForNew(const Cred& cred, const Attr& directory) {
   const auto target = QuotaCredit::Target::OfNewIn(directory, cred);
   if (core_.credit.Spend(target, {.files = 1})) return core_.session.NextInode();
@@ -246,14 +256,17 @@ std::optional<Engine::Renamed> AsyncOperations::Rename(const Cred& cred, pb::Ren
                            : nullptr;
   if (!source || S_ISDIR(source->mode) || !core_.credit.IsSameQuota(from, to)) return std::nullopt;
   const InodeId* there = names_.Find(to, request.new_name());
-  // The commit may yet be refused. A program that replaces a file must hear of that, or it trusts the old bytes.
+  // Don't replace a file asynchronously while the commit of the source's size is unanswered. The commit may still be
+  // refused, and the program must get that error, or it would mistake the old file for the new one.
   const Attr* target =
       there && *there && !behind_commit ? OwnVictim(cred, *new_directory, request.new_name()) : nullptr;
   const bool replaces = target && !S_ISDIR(target->mode) && target != source && !request.flags();
   if (!there || (*there && !replaces)) return std::nullopt;
   const int64_t now = core_.session.Clock();
   std::vector<Attr> foreseen = {WithNewNames(*directory, now), Touched(*source, now)};
-  if (behind_commit) foreseen[1].change = source->change;  // the commit's answer brings both changes
+  // Leave the change counter as it is: the handling of the commit's answer advances it for both the commit and this
+  // rename.
+  if (behind_commit) foreseen[1].change = source->change;
   if (from == to) foreseen[0] = WithNewNames(std::move(foreseen[0]), now);
   else foreseen.push_back(WithNewNames(*new_directory, now));
   Engine::Renamed renamed{source->inode, target ? Unlinked(*target, now) : Attr()};

@@ -17,8 +17,8 @@ namespace shoal::client {
 // the background (Session::MayCallEarly).
 //
 // Each operation returns nullopt or false, and leaves `request` unchanged, if the caller must ask the metaserver and
-// wait instead. There are no errors: an operation that might fail is not done here. Owned by EngineImpl, and used only
-// on its event loop.
+// wait instead. No method returns an error: an operation is done here only if it is predicted to succeed. Owned by
+// EngineImpl, and used only on its event loop.
 class AsyncOperations {
  public:
   AsyncOperations(Core& core, OpenFiles& opens, LeaseKeeper& leases, NameChanges& names, SpareChunks& spares)

@@ -19,8 +19,9 @@ namespace shoal::client {
 // loop.
 //
 // After the client has lost its leases, the metaserver refuses operations that might undo other clients' work. A
-// refused attribute change is resent if nobody else has changed those attributes. Any other refused change is lost. The
-// program already has its answer, so the loss is reported in the log, the metrics and later syncs.
+// refused attribute change is resent if nobody else has changed those attributes. Any other refused change is lost,
+// unless it turns out to be in effect already. The program already has its answer, so the loss is reported in the log,
+// the metrics and later syncs.
 class EarlyCalls {
  public:
   EarlyCalls(Core& core, LeaseKeeper& leases) : core_(core), leases_(leases), reviewed_(core.loop) {}

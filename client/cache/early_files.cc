@@ -58,10 +58,11 @@ std::optional<Attr> AsyncOperations::SetAttr(const Cred& cred, pb::SetAttrReques
   return state ? WithLocal(*state, attr) : attr;
 }
 
-// Opens an inode on which the client has a lease, without waiting for the metaserver. The metaserver needs to learn of
-// the open only before the file is removed, and other clients can't remove it without recalling the lease. So a
-// read-only open of a directory, or of a file whose chunk locations are cached, sends no message now. It is reported
-// later, in no particular order with other requests, and only if the file stays open.
+// Opens an inode on which the client has a lease, without waiting for the metaserver. The metaserver need not learn of
+// the open until the file is removed or its permissions change, and other clients can do neither without recalling the
+// lease. So a read-only open of a directory, or of a file whose chunk locations are cached, sends no message now,
+// unless the client is disconnected. It is reported later, in no particular order with other requests, and only if the
+// file stays open.
 std::optional<Opened> AsyncOperations::Open(const Cred& cred, InodeId inode, int flags) {
   if (names_.HasRemovals() || core_.session.IsSquashed(cred)) return std::nullopt;
   const bool writes = (flags & O_ACCMODE) != O_RDONLY;

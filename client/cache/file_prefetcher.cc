@@ -21,8 +21,8 @@ constexpr size_t kListedReach = 64;  // how many following files of a listing ar
 constexpr size_t kListedGap = 4;
 constexpr int kInOrder = 2, kMaxInOrder = 4;
 constexpr int kMaxFetched = 256;  // limit on prefetched data, in units of kSmallFileBytes: 16 MiB
-// Unless a program is likely to need them soon, prefetches are batched in groups of at least this many, to share
-// packets and wake-ups.
+// Prefetching waits until it has this many files to fetch together, to share packets and wake-ups, unless a program is
+// likely to need one of them soon. A file counts once for each 64 KiB, rounded up.
 constexpr int kTogether = 8;
 // Once this many files of 64 KiB to 1 MiB have been fetched whole on open but not read, stop fetching files of that
 // size on open. Programs seldom read so many files concurrently.
@@ -45,8 +45,8 @@ std::shared_ptr<ReadAhead> FilePrefetcher::Open(const Handle& handle) {
   const InodeId inode = handle.inode();
   if (handle.writes() || core_.options.read_ahead == 0 || !IsSmall(state->attr) || !state->IsClean()) return nullptr;
   const bool larger = state->attr.size > kSmallFileBytes;
-  // Don't prefetch for an O_DIRECT open if the file exceeds kSmallFileBytes or a disk cache is in use. The `shoal
-  // cache` commands show and drop open files with O_DIRECT, and must not fill the disk cache.
+  // Don't prefetch for an O_DIRECT open if the file exceeds kSmallFileBytes or a disk cache is in use. `shoal cache`
+  // opens files with O_DIRECT, and its commands `show` and `drop` must not fill the disk cache.
   if ((larger || !core_.options.cache.empty()) && (handle.flags() & O_DIRECT)) return nullptr;
   std::shared_ptr<ReadAhead> bytes = Take(inode);
   const bool guessed = bytes != nullptr;

@@ -21,7 +21,7 @@ namespace shoal::client {
 // the listing are prefetched instead. Each prefetched file that is then opened earns credit to prefetch twice its size,
 // so prefetching stops when the guesses are wrong.
 //
-// Files larger than kSmallFileBytes count as small only as long as programs read more of them than a header.
+// Files of 64 KiB to 1 MiB count as small too, unless programs tend to read only their headers.
 //
 // Prefetched data is kept for a second in a ReadAhead, whose rules apply to it and which handles any fetch errors.
 // Owned by EngineImpl, and used only on its event loop.
@@ -30,14 +30,15 @@ class FilePrefetcher {
   FilePrefetcher(Core& core, Reader& reader, LeaseKeeper& leases, MetadataPrefetcher& ahead)
       : core_(core), reader_(reader), leases_(leases), ahead_(ahead) {}
 
-  // Call this when a file has been opened under a lease. If the file is small, starts fetching it and the files likely
-  // to be opened next. Returns the buffer that the handle should read from, or null if there is none.
+  // Call this when a file has been opened under a lease. If the file is small, open only for reading and not in the
+  // kernel's cache, normally starts fetching it and the files likely to be opened next. Returns the buffer that the
+  // handle should read from, or null if there is none.
   std::shared_ptr<ReadAhead> Open(const Handle& handle);
   // Call this for each read of any file. It tracks whether programs really read the larger files that are fetched
   // whole.
   void NoteRead(const InodeState& state, uint64_t offset, size_t length);
-  // Returns whether a program has opened a small file for reading within the last second, which makes it likely that
-  // the next name looked up is another such file.
+  // Returns whether a program has opened a small file within the last second and Open has fetched it, now or in
+  // advance. That makes it likely that the next name looked up is another such file.
   bool AreRead() const { return Core::Now() - last_open_ < kLately; }
   // Registers a handle's read-ahead buffer, so that Tick frees its expired blocks even if the handle is never read
   // again.

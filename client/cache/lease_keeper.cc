@@ -9,7 +9,7 @@
 
 namespace shoal::client {
 namespace {
-// A recall repeats an invalidation or a flush at most this often. Constant reads could otherwise refill the cache
+// The most times that a recall repeats an invalidation or a flush. Constant reads could otherwise refill the cache
 // forever.
 constexpr int kDropRounds = 100;
 constexpr Duration kLongestTurn = 10ms, kTurnIdle = 1ms;

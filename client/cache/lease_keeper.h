@@ -59,7 +59,8 @@ class LeaseKeeper {
   // Forgets all leases and invalidates what they covered, since other clients may have changed anything. `certain` is
   // true if the session has ended, and false if it only may have.
   void LoseAll(bool certain);
-  // Discards the file's writes that are not stored yet, because a lock on the file was lost. Call it after LoseAll.
+  // Discards the file's writes that are not stored yet, because they might overwrite other clients' changes, as after
+  // the loss of a lock on the file. If the leases are lost too, call LoseAll first.
   void Discard(const StatePtr& state);
   // Adds this client's leases to the request that opens or resumes its session, so that the metaserver honours them.
   void FillOpen(pb::OpenSessionRequest& request);

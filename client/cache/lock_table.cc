@@ -5,7 +5,7 @@
 namespace shoal::client {
 namespace {
 
-// The first that does not end before this byte.
+// Returns an iterator to the first of the sorted `ranges` that ends at or after `byte`.
 template <typename Ranges>
 auto FirstFrom(Ranges& ranges, uint64_t byte) {
   return std::ranges::lower_bound(ranges, byte, {}, &LockRange::end);
@@ -21,7 +21,8 @@ void LockTable::Unlock(const Key& key, const LockRange& range) {
   const auto behind = std::ranges::upper_bound(held, range.end, {}, &LockRange::start);
   if (first >= behind) return;
   const std::optional<LockRange> before = first->PartBefore(range), after = std::prev(behind)->PartBehind(range);
-  if (journal_) {  // what stays is recorded before the old records end
+  // Record the parts that stay locked before erasing the old records, so that a crash in between loses no lock.
+  if (journal_) {
     if (after) records_[{key, after->start}] = Record(key, *after);
     if (before) records_[{key, before->start}] = Record(key, *before);
     records_.erase(records_.lower_bound({key, range.start}), records_.upper_bound({key, range.end}));

@@ -1,4 +1,4 @@
-// LockTable: which locks this client holds.
+// LockTable: the file locks that this client holds.
 #pragma once
 
 #include <map>
@@ -11,11 +11,12 @@
 
 namespace shoal::client {
 
-// Byte ranges by inode, owner and kind (flock or fcntl), by the rules of LockRange. Neighbouring ranges are not
-// joined: the metaserver does that. Owner: Locks; lives on its loop. No errors.
+// Stores locked byte ranges by inode, lock owner and kind (flock or fcntl). A new lock replaces the overlapping parts
+// of the same owner's older locks. Adjacent ranges are not merged; the metaserver does that. Owned by Locks, and used
+// on its event loop.
 class LockTable {
  public:
-  // Who holds locks of one kind on one file. A plain value.
+  // Identifies one owner's locks of one kind (flock or fcntl) on one file.
   struct Key {
     InodeId inode;
     uint64_t owner = 0;
@@ -30,23 +31,23 @@ class LockTable {
   void Lock(const Key& key, const LockRange& range);
   void Unlock(const Key& key, const LockRange& range);
   bool Holds(const Key& key) const { return held_.contains(key); }
-  // A flock of this kind.
+  // Returns whether the owner holds a flock lock that is exclusive or shared, as `exclusive` says.
   bool Holds(const Key& key, bool exclusive) const {
     auto it = held_.find(key);
     return it != held_.end() && it->second.front().exclusive == exclusive;
   }
   const std::map<Key, std::vector<LockRange>>& held() const { return held_; }
-  // The part of that which is of one file.
+  // Returns the entries of held() that belong to one file.
   auto Of(InodeId inode) const {
     return std::ranges::subrange(held_.lower_bound({inode}), held_.upper_bound({inode, UINT64_MAX, true}));
   }
-  // Whether the file has fewer ranges than that.
+  // Returns whether the file has fewer than `ranges` locked ranges, over all owners.
   bool HasFewer(InodeId inode, size_t ranges) const;
-  // Whether the owner has a lock on each byte.
+  // Returns whether the owner's locks, shared or exclusive, cover every byte of `range`.
   bool Covers(const Key& key, const LockRange& range) const;
-  // Whether the owner has a lock of the range's kind, exclusive or shared, on any of its bytes.
+  // Returns whether the owner has a lock on any byte of `range` in the same mode (exclusive or shared) as `range`.
   bool HoldsPartOf(const Key& key, const LockRange& range) const;
-  // Another owner's lock that stands against this one.
+  // Returns a lock of another owner that conflicts with `range`, if there is one.
   std::optional<LockRange> FindBlocker(const Key& key, const LockRange& range) const;
   bool Blocks(const Key& key, const LockRange& range) const { return FindBlocker(key, range).has_value(); }
 
@@ -55,8 +56,8 @@ class LockTable {
   JournalEntry Record(const Key& key, const LockRange& range);
 
   Journal* journal_ = nullptr;
-  std::map<std::pair<Key, uint64_t>, JournalEntry> records_;  // by the start of their ranges
-  std::map<Key, std::vector<LockRange>> held_;                // ascending; never an empty vector
+  std::map<std::pair<Key, uint64_t>, JournalEntry> records_;  // crash journal records, by key and range start
+  std::map<Key, std::vector<LockRange>> held_;                // sorted by start; no vector is empty
 };
 
 }  // namespace shoal::client

@@ -240,8 +240,8 @@ Task<Result<pb::SetLockResponse>> Locks::Send(const Cred& cred, pb::SetLockReque
         request->wait() ? kWaitTry : kPlainTry);
     if (parks) --parked_;
     if (wait) wait->sent = false;
-    // kCancelled means that the session has ended or the metaserver is stopping. The program still wants the lock, so a
-    // blocking request is retried then too.
+    // kCancelled means that the session or its connection has ended, or that the metaserver is stopping. The program
+    // still wants the lock, so a blocking request is retried then too.
     const ErrorCode code = response ? ErrorCode::kOk : response.error().code;
     const bool again = code == ErrorCode::kTimeout || code == ErrorCode::kCancelled || code == ErrorCode::kWouldBlock;
     if (!wait || !again || core_.stopping || session.closed()) co_return response;

@@ -24,8 +24,8 @@ namespace shoal::client {
 //
 // Files in snapshots have no writer to keep out, so their locks apply only within this client, and are never lost.
 //
-// Owned by EngineImpl, and used only on its event loop. Returns the metaserver's errors, kWouldBlock, and kInterrupted
-// after Cancel.
+// Owned by EngineImpl, and used only on its event loop. Returns the session's and the metaserver's errors, such as
+// kWouldBlock, kTimeout or kInvalidArgument, and kInterrupted after Cancel.
 class Locks {
  public:
   using Key = LockTable::Key;
@@ -110,7 +110,7 @@ class Locks {
   uint64_t session_ = 0;  // id of the session that holds the locks in table_
   std::unordered_map<InodeId, File> files_;
   std::multimap<uint64_t, Wait*> waits_;  // blocking Lock calls, by wait id
-  size_t parked_ = 0;                     // lock requests in flight that may block at the metaserver
+  size_t parked_ = 0;                     // lock requests in flight that count against Session::max_waits
   // Files that were unlocked while they still had unstored writes. That is safe while the session lasts, because the
   // lock's next holder must recall the lease first. If the session ends, those writes are discarded.
   std::unordered_set<InodeId> unlocked_early_;

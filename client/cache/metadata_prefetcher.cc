@@ -28,7 +28,8 @@ constexpr size_t kMaxDirectories = 10'000;  // most directories whose lookups ar
 constexpr Duration kInARow = 2s;  // lookups, listings or reads that are less than this apart count as one series
 // Prefetching of data locations stops when this many files (some 60 MB) have them cached but were not opened.
 constexpr size_t kMaxUnopened = 100'000;
-// When a file is read, data locations are prefetched for this many following files, also in other directories.
+// When reading a file starts a prefetch of data locations, the prefetch also covers this many following files, even in
+// other directories.
 constexpr size_t kLocatedBeyond = 64;
 // After this many lookups in a directory, expect its other names to be looked up too, and fetch them in bulk.
 constexpr uint32_t kManyListed = 8;
@@ -230,9 +231,9 @@ bool MetadataPrefetcher::LooksUp(const Cred& cred, InodeId directory) {
          !IsFull();
 }
 
-// If the directory's names were cached before this call, the program is after their attributes. A page that lacks some
-// is then requested again in the background, so that the program does not wait for other clients to return their
-// leases.
+// If the directory's names were cached before this call, the program must be looking them up for their attributes. So a
+// page that lacks some attributes is requested again. That happens in the background, so that the program does not wait
+// for other clients to return their leases.
 Task<void> MetadataPrefetcher::ListAll(const Cred& cred, InodeId directory) {
   const uint64_t since = core_.leases.Now();
   const bool names_known = core_.leases.held().at(directory).complete;

@@ -17,10 +17,11 @@ namespace shoal::client {
 
 // Prefetches metadata for programs that walk directory trees. When a program has to wait for the metaserver anyway, the
 // client asks for more:
-// - After lookups of a good share of a directory's names, it fetches all names. If the round trip is long
-//   (Session::IsFar), the second lookup already fetches the first page, including other clients' changes.
-// - When a program descends from one listing to the next, it lists sibling and child directories (unless
-//   Session::IsNear).
+// - After lookups of a good share of a directory's names, it fetches all names. If the round trip to the metaserver is
+//   long, the second lookup already fetches the listing's first page, even with attributes of files that other clients
+//   are changing.
+// - When a program descends from one listing to the next, it lists sibling and child directories, unless the round trip
+//   is very short.
 // - After many removals or renames, it acquires the leases that let AsyncOperations do further ones without waiting.
 // - When a program reads small files, it fetches the data locations of their neighbours in the listing, in batches. If
 //   another client has just written those files, its exclusive leases are recalled in batches too.
@@ -104,7 +105,7 @@ class MetadataPrefetcher {
   Listings listings_;
   SteadyTime last_read_{}, reads_until_{};
   size_t locating_ = 0;  // requests for data locations in flight
-  // About how many files got their data locations prefetched since counted_since_, but are unopened.
+  // Roughly how many files have had their data locations prefetched since counted_since_, but were not opened.
   size_t unopened_ = 0;
   SteadyTime counted_since_{};
 

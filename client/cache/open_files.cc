@@ -8,7 +8,7 @@
 
 namespace shoal::client {
 namespace {
-constexpr uint64_t kFirstExtents = 8;  // an answer to an open or lookup locates this many leading chunks
+constexpr uint64_t kFirstExtents = 8;  // an answer to an open or lookup locates at most this many leading chunks
 }  // namespace
 
 // Caches the chunk locations in `answer`. Any of the file's first kFirstExtents chunks that it doesn't list is a hole.

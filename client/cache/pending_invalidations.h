@@ -43,7 +43,7 @@ class PendingInvalidations {
  private:
   struct Entry {
     One one;
-    Pin pin;  // keeps the file's InodeState alive; empty if the file was not open in this client
+    Pin pin;  // keeps the file's InodeState alive; empty if it had none
     bool dropping = false;
     bool again = false;  // added again during its invalidation, which must therefore be repeated
   };

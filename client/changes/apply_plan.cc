@@ -171,8 +171,9 @@ Task<Status> PlanApplier::Note(Task<Status> step, const Difference& about) {
 
 // ---- the steps ----
 
-// Checks that nobody has changed the directory since planning. If the caller owns it and must work in it, temporarily
-// gives it full owner permissions.
+// If the caller owns the directory and must work in it, but lacks permission, temporarily gives it full owner
+// permissions. Before this or a later step changes the directory's attributes, checks that nobody has changed it since
+// planning.
 Task<Status> PlanApplier::Unlock(Directory& directory) {
   const bool locked = touched_.contains(&directory) && shared_.cred.uid != 0 && directory.to.uid == shared_.cred.uid &&
                       (directory.to.mode & S_IRWXU) != S_IRWXU;

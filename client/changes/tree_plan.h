@@ -72,7 +72,7 @@ class Originals {
   virtual Task<Result<client::Xattrs>> XattrsOf(const client::Attr& original) = 0;
   // Returns the temporary name under which a file is prepared before it is renamed to `name`.
   virtual std::string TemporaryNameFor(const std::string& name) const = 0;
-  // Creates a directory. Neither this nor MakeFile copies the original's attributes.
+  // Creates a directory. Neither this nor MakeFile need copy the original's attributes: ApplyPlan sets them later.
   virtual Task<Result<InodeId>> MakeDirectory(const client::Attr& original, InodeId parent,
                                               const std::string& name) = 0;
   // Creates `name` in `parent` with the content of the plan's files[file], using the credentials `maker`. Returns the

@@ -13,8 +13,9 @@
 
 namespace shoal::client {
 
-// Appends blocks to segment files, and evicts whole segments. When it is full, new blocks replace only segments that
-// have long been unused: under plain LRU, a repeated scan of more than its size would never hit.
+// Appends blocks to segment files, and evicts whole segments. When it is full, blocks that programs read replace only
+// segments that have long been unused: under plain LRU, a repeated scan of more than its size would never hit. `shoal
+// cache warm` may replace more recent ones.
 //
 // Owner: DiskCache; lives on its loop. Nothing is durable. Only Open has errors: when the disk fails, hangs or is full,
 // blocks are not found or not stored, and Trouble says why. No call waits for a silent disk longer than some seconds.

@@ -43,8 +43,8 @@ class ChecksumTables {
   std::optional<DataStamp> StampOf(const InodeState& state) const;
   // Returns the chunk that holds the file's slice, or a null id if none of its checksums are cached under `stamp`.
   ChunkId ChunkOf(InodeId inode, uint64_t slice, const DataStamp& stamp) const;
-  // Returns the checksums of `blocks`, or an empty vector if they did not arrive in time. Fetches missing ones, along
-  // with the rest of the chunk's if the file is read sequentially. Remembers `chunk` for ChunkOf.
+  // Returns the checksums of `blocks`, or an empty vector if they could not be fetched in time. Fetches missing ones,
+  // along with the rest of the chunk's if the file is read sequentially. Remembers `chunk` for ChunkOf.
   Task<std::vector<uint64_t>> Get(FileBlocks blocks, ChunkId chunk, Duration timeout);
   // Records the checksums of blocks, from `first` on, that were read from chunkservers while the file had `stamp`.
   void Learn(InodeId inode, uint64_t slice, const DataStamp& stamp, ChunkId chunk, uint32_t first,

@@ -9,9 +9,10 @@ namespace shoal::client {
 
 // Serves reads from a cache on the local disk. Blocks are looked up by chunk and offset, but a block is served only if
 // it matches the checksum that the chunkservers reported for the file's current content (its DataStamp). All other
-// blocks are read from the chunkservers, and then stored.
+// blocks are read from the chunkservers, and normally stored if there is room.
 //
-// Owner: EngineImpl; lives on its loop. Errors: only those of the Reader, never those of the disk.
+// Owner: EngineImpl; lives on its loop. Errors: those of the Reader and the Locator. A bad disk never fails a read, but
+// Serve returns kIo if it can't drop blocks.
 class DiskCache final : public ReadCache {
  public:
   DiskCache(Core& core, Locator& locator, Reader& reader, Metrics& metrics);

@@ -22,12 +22,12 @@ struct CacheRequest {
   bool privileged = false;  // If false, kWarm may not evict blocks that were used in the last hour.
 };
 
-// The result of one step of a `shoal cache` command. All fields count bytes of the file.
+// The result of one step of a `shoal cache` command. All fields are in bytes.
 struct CacheReport {
   uint64_t end = 0;  // the offset at which the next step begins
   uint64_t file_size = 0;
-  // The bytes that are cached after the step, counting holes as cached. For kDrop, the bytes that were cached before
-  // the step, not counting holes.
+  // The file's bytes that are cached after the step, counting holes as cached. For kDrop, those that were cached before
+  // the step, not counting holes. For kDropAll, the disk space that the whole cache took.
   uint64_t cached = 0;
   uint64_t fetched = 0;  // from the chunkservers
 };

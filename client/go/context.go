@@ -22,8 +22,8 @@ import (
 )
 
 // WithContext returns a view of f that uses ctx. Once ctx is done, its calls, and those of files opened through it,
-// return ctx's error instead of waiting for servers. An interrupted operation may still take effect. Closing either FS
-// closes both.
+// stop waiting for servers and return ctx's error. They check ctx about every tenth of a second, so a faster call
+// completes. An interrupted operation may still take effect. Closing either FS closes both.
 func (f *FS) WithContext(ctx context.Context) *FS {
 	return &FS{connection: f.connection, ctx: ctx}
 }

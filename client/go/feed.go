@@ -43,7 +43,7 @@ type EventKind string
 
 const (
 	EventCreated    EventKind = "created"   // a new file, directory or other inode, which is empty
-	EventLinked     EventKind = "linked"    // a new hard link to an existing file
+	EventLinked     EventKind = "linked"    // another name for an existing file: a hard link, or an undelete
 	EventRemoved    EventKind = "removed"   // a name was removed, or replaced by the rename in the next event
 	EventRenamed    EventKind = "renamed"   // from OldPath, with all below it
 	EventExchanged  EventKind = "exchanged" // Path and OldPath have changed places; Inode is at Path now

@@ -76,7 +76,8 @@ func (f *File) on(op string, work func(*C.shoal_file) (bool, error)) error {
 // Name gives the name as it was opened.
 func (f *File) Name() string { return f.name }
 
-// Close waits for calls under way and writes out what was written. The file is closed also when that fails.
+// Close waits for calls under way and flushes the file, unless the option "flush_on_close" is 0. The file is closed
+// even if that fails.
 func (f *File) Close() error {
 	if f == nil {
 		return fs.ErrInvalid
@@ -352,7 +353,8 @@ func (f *File) Truncate(size int64) error {
 	})
 }
 
-// Flush sends all buffered writes to the servers, which makes them visible to other clients.
+// Flush returns once the file's buffered writes have reached the servers, so that they survive the death of this
+// process.
 func (f *File) Flush() error {
 	return f.on("flush", func(file *C.shoal_file) (bool, error) {
 		r, errno := C.shoal_flush(file)

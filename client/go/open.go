@@ -25,7 +25,7 @@ func (f *FS) Create(name string) (*File, error) {
 	return f.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 }
 
-// OpenFile opens a file with the flags of package os. A new one has exactly these permissions, whatever the umask is.
+// OpenFile opens a file with the flags of package os. The umask is not applied to the mode of a new file.
 func (f *FS) OpenFile(name string, flags int, mode fs.FileMode) (*File, error) {
 	const idle = syscall.O_NONBLOCK | syscall.O_NOCTTY | syscall.O_NOATIME // of no effect here
 	const ours = syscall.O_SYNC | syscall.O_NOFOLLOW | syscall.O_DIRECTORY

@@ -5,11 +5,12 @@
 //	err = fs.WalkDir(files, ".", visit)
 //
 // An FS is an fs.FS, with the functions of package os that change files. Names are those of io/fs: "a/b", without a
-// slash at the begin, and "." is the root; they need not be UTF-8. Errors are *fs.PathError or *os.LinkError, and both
-// errors.Is and os.IsNotExist with its siblings know them: fs.ErrNotExist, syscall.ENOSPC and so on.
+// leading slash, and "." is the root; they need not be UTF-8. Errors about files are *fs.PathError or *os.LinkError.
+// Test them with errors.Is (fs.ErrNotExist, syscall.ENOSPC and so on), or with os.IsNotExist and its siblings.
 //
 // All objects are safe for concurrent use. Writes are buffered in this process for at most a second. They can be lost
-// with the process until Flush, Sync or Close has returned, and survive a power cut of the cluster after Sync.
+// with the process until Flush, Sync or Close has returned (but see the option "flush_on_close"), and survive a power
+// cut of the cluster after Sync.
 package shoal
 
 /*
@@ -93,8 +94,8 @@ func ConnectContext(ctx context.Context, options Options) (*FS, error) {
 	return &FS{c, context.Background()}, nil
 }
 
-// Share returns an FS on the same connection with another root or identity, given by the options "root", "uid", "gid"
-// and "groups".
+// Share returns an FS on the same connection with another root or identity. It accepts the options "root", "uid",
+// "gid", "groups", "flush_on_close" and "atime".
 func (f *FS) Share(options Options) (*FS, error) {
 	made, err := options.toC()
 	if err != nil {
@@ -114,7 +115,7 @@ func (f *FS) Share(options Options) (*FS, error) {
 	return &FS{shared, f.ctx}, nil
 }
 
-// Cluster gives the name of the cluster, which no other has.
+// Cluster returns the cluster's unique id.
 func (f *FS) Cluster() (string, error) {
 	held, err := f.hold()
 	if err != nil {
@@ -124,8 +125,8 @@ func (f *FS) Cluster() (string, error) {
 	return C.GoString(C.shoal_cluster(held)), nil
 }
 
-// Close flushes all buffered writes. The connection ends when the last FS that shares it is closed; files that are
-// still open can then only be closed.
+// Close flushes the buffered writes of the files that were opened through f. The connection ends when the last FS that
+// shares it is closed; files that are still open can then only be closed.
 func (f *FS) Close() error { return f.end(f.ctx) }
 
 func (c *connection) end(ctx context.Context) error {

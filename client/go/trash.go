@@ -29,7 +29,7 @@ type TrashEntry struct {
 	DirectoryRemoved bool // its directory is in the trash, too
 }
 
-// UndeleteOptions may each be zero.
+// UndeleteOptions selects what Undelete restores, and where to. A zero field counts as not set.
 type UndeleteOptions struct {
 	To string // restore it under this name instead
 	// Restore only what was removed between these times. Without Since, restore the latest burst of removals: go back

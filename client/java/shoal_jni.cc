@@ -30,7 +30,7 @@ namespace {
 
 static_assert(sizeof(jlong) >= sizeof(void*));
 
-constexpr size_t kPiece = 1 << 20;       // the most bytes read or written per library call
+constexpr size_t kPiece = 1 << 20;       // the most bytes of a Java array per library call, except appends
 constexpr size_t kRecord = 16 << 20;     // the most bytes that shoal_pwrite appends atomically
 constexpr int kNumbers = 12;             // longs per struct shoal_stat; must equal Native.STAT
 constexpr jlong kOmit = LLONG_MIN;       // "leave this time unchanged"; must equal Native.OMIT
@@ -40,7 +40,7 @@ JavaVM* machine = nullptr;
 jclass errors = nullptr, waits = nullptr;
 jmethodID make_error = nullptr, gives_up = nullptr;
 
-// Held shared by every call of the library, so that the end of the process can wait for them.
+// Held shared during calls of the library (see Use), so that the end of the process can wait for them.
 std::shared_timed_mutex calls;
 shoal::Mutex clients_mutex;
 std::set<shoal_fs*> clients SHOAL_GUARDED_BY(clients_mutex);

@@ -39,8 +39,8 @@ class Steps {
   Snapshot new_;   // the source's snapshot that this round copies
   Snapshot copy_;  // the target's snapshot of the result
   Comparison comparison_;
-  // If the source has lost the snapshot that the target last copied, the target's copy is renamed to "kept-..." and
-  // never deleted. This is that snapshot's number, or 0.
+  // If the source has lost the snapshot that the target last copied, the target's copy is renamed to "kept-...", and no
+  // round deletes it. This is the snapshot number of that copy, or 0.
   uint64_t kept_ = 0;
 };
 

@@ -2,7 +2,7 @@
 //
 // A round takes a snapshot of the source, plans what the target lacks (mirror_plan.h), and does that (mirror_apply.cc).
 // Then it takes a snapshot of the target, which gets the name of the source's if a second plan finds nothing to do.
-// All that lasts between rounds is in the names of snapshots (mirror_history.h).
+// The names of the snapshots (mirror_history.h) tell a round what earlier rounds have done.
 #pragma once
 
 #include "client/trees/tree_work.h"
@@ -37,7 +37,7 @@ struct MirrorOptions {
 // - kNotEmpty: the target is not a copy of this source.
 // - kStale: the target has something that the round would destroy.
 // - kBusy: another round has locked the target.
-// - kInvalidArgument: one directory is inside the other, or in a snapshot.
+// - kInvalidArgument: one directory is inside the other or in a snapshot, or the target is inside another mirror's.
 // - kCorrupt: the verification has failed.
 // - kIo: some files of the source can't be read; all others were copied.
 Result<MirrorResult> MirrorOnce(const MirrorPlace& source, const MirrorPlace& target, MirrorOptions options,

@@ -21,7 +21,8 @@ struct Versions {
   Item base_copy;  // the target's snapshot from the last completed round
 };
 
-// The files that have left their path since the last completed round, keyed by their inode number in the source.
+// The files that have left their path since the last completed round, or that have several hard links. Keyed by their
+// inode number in the source.
 using Moved = std::unordered_map<InodeId, Baseline>;
 
 // The input of MakePlan: the trees to compare, and what is known about their changes.
@@ -30,7 +31,7 @@ struct Comparison {
   uint64_t base_snapshot = 0;          // the number of the snapshot that holds top.base
   ChangedInodes at_source, at_target;  // inodes changed since the last completed round
   std::vector<InodeId> unfinished;     // the top directory in each unfinished round's snapshot, newest first
-  Moved moved;                         // files that an earlier plan of this round found to have left their path
+  Moved moved;                         // the files that earlier plans of this round found to be moved or linked
   bool trusts_times = false;           // don't compare the bytes of files that unfinished rounds may have made
   bool verifies = false;               // this is the final check: it only matters whether anything differs
 };

@@ -68,8 +68,8 @@ Task<void> AccessTimes::Touch(InodeId inode, int64_t atime_ns) {
   co_await Send(Batch(&one, 1));
 }
 
-// Sends the access times as root, in one request if the metaserver supports that. Such a batch request works even if
-// the client's key maps root to a user who has no permission to reach the files.
+// Sends the access times as root, in one request if the metaserver supports that. If the client's key maps root to
+// another user, such a batch does not need that user's permission to reach the files.
 Task<void> AccessTimes::Send(Batch batch) {
   if (!core_.may_write) co_return;
   if (!core_.session.TakesManyAtimes()) {

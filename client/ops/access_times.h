@@ -12,21 +12,21 @@
 namespace shoal::client {
 
 // Updates access times in the background. A read updates a file's access time only if that time is a day old, or not
-// later than the file's last change. Readers never wait: the updates are sent in batches, a second apart. They change
-// neither the file's ctime nor its change counter.
+// later than the file's last change. Readers never wait: the updates are queued and sent in batches, with a pause of a
+// second whenever the queue has emptied. They change neither the file's ctime nor its change counter.
 //
 // Owner: EngineImpl; runs on its event loop. Returns no errors: an update that the metaserver refuses is discarded.
 class AccessTimes {
  public:
   explicit AccessTimes(Core& core) : core_(core), sent_(core.loop) {}
 
-  // Configures this object for a mount. `sending` is called for each file just before its access time is sent. A mount
-  // does not exit soon, so even its first batch is delayed by a second. The metaserver also invalidates other clients'
-  // cached times before it sets the new ones, instead of afterwards.
+  // Configures this object for a mount. `sending` is called for each file just before its queued access time is sent. A
+  // mount does not exit soon, so even its first batch is delayed by a second. And if the metaserver must invalidate
+  // other clients' cached times, it does so before it sets the new ones, instead of afterwards.
   void UseForMount(std::function<void(InodeId)> sending) { sending_ = std::move(sending); }
 
-  // Records a read through `handle`, and queues an update of the access time if one is due. Does nothing in snapshots,
-  // with O_NOATIME, or if this client may not write.
+  // Records a read through `handle`, and queues an update of the access time if one is due. Checks each handle at most
+  // once a day. Does nothing in snapshots, with O_NOATIME, or if this client may not write.
   void NoteRead(Handle& handle);
   // Returns whether a read would update the access time because of its age: the time is over a day old, no update is
   // queued, and this client may write.

@@ -1,4 +1,5 @@
-// The operations on the whole cluster.
+// The methods of Engine that concern all files or the whole cluster: flushing and syncing everything, and
+// administration.
 #include "client/ops/engine_impl.h"
 #include "common/proto/check.pb.h"
 #include "common/proto/copies.pb.h"
@@ -7,7 +8,7 @@
 namespace shoal::client {
 namespace {
 
-// From the root of the file system, without following symbolic links.
+// Resolves `path` from the root of the file system, without following symbolic links.
 Task<Result<InodeId>> FindByPath(Engine& engine, const Cred& cred, std::string_view path) {
   InodeId at = kRootInode;
   while (!path.empty()) {
@@ -35,7 +36,8 @@ Task<Status> Engine::SyncAll(const Cred& cred, InodeId top) {
   Task<Status> sync = top ? impl_->sync_all.SyncTree(cred, top) : impl_->sync_all.Sync(cred);
   const Status synced = co_await sync;
   if (synced && impl_->early.calls().IsReviewing()) co_return co_await SyncAll(cred, top);
-  // Like syncfs(2), it reports once what has failed earlier, unless a program has heard of that.
+  // Like syncfs(2), report once the write errors that occurred before this call, unless a program has already been
+  // given them.
   const bool counts = !top && (synced || synced.error().code == ErrorCode::kIo);
   const bool is_news = counts && std::exchange(core.errors_at_sync, core.write_errors.value()) != errors;
   CO_TRY(synced);
@@ -111,7 +113,8 @@ Task<Result<pb::ScrubResponse>> Engine::Scrub(const pb::ScrubRequest& request) {
 Task<Result<pb::SetCopiesResponse>> Engine::SetCopies(const Cred& cred, pb::SetCopiesRequest& request) {
   Result<pb::SetCopiesResponse> response =
       co_await impl_->core.session.Call<pb::SetCopiesResponse>(pb::SET_COPIES, request, cred, CallKind::kRead);
-  if (request.copies()) impl_->core.leases.Changed(InodeId(request.inode()));  // it is not recalled for that
+  // The metaserver does not recall this client's lease for this change, so mark the cached attributes as outdated here.
+  if (request.copies()) impl_->core.leases.Changed(InodeId(request.inode()));
   co_return response;
 }
 

@@ -1,5 +1,5 @@
-// copy_file_range: whole chunks are shared once the cluster uses that, whole blocks go from chunkserver to chunkserver,
-// and what is left goes through this client.
+// Implements copy_file_range. If the cluster already uses clones or snapshots, whole chunks are shared instead of
+// copied. Long runs of whole blocks are copied directly between chunkservers, and the rest passes through this client.
 #include <fcntl.h>
 #include <linux/falloc.h>
 
@@ -16,12 +16,15 @@ namespace shoal::client {
 namespace {
 
 constexpr size_t kCopyPiece = 4 << 20;
-constexpr uint64_t kWorthServers = 1 << 20;  // less is gathered here and written later: that answers sooner
+// Smaller ranges are copied through this client, which returns sooner because it can buffer the writes.
+constexpr uint64_t kWorthServers = 1 << 20;
 
-// A clone was refused. The handles allow a copy whatever the files' modes are by now, and whoever opened the source.
+// Returns whether to copy the bytes after a clone was refused with `code`. kAccessDenied does not forbid a copy: the
+// open handles permit it, whatever the files' modes are now and whoever opened the source.
 bool MayCopyInstead(ErrorCode code) { return code == ErrorCode::kAccessDenied || code == ErrorCode::kNotSupported; }
 
-// Whether there may be a hole among these bytes of a file, from `offset` on.
+// Returns whether `bytes`, which were read at file offset `offset`, contain an aligned block of zeros, which may be a
+// hole.
 bool MayHaveHole(const Payload& bytes, uint64_t offset) {
   static constexpr std::array<uint8_t, kBlockSize> kZeros{};
   uint64_t at = offset;
@@ -35,7 +38,8 @@ bool MayHaveHole(const Payload& bytes, uint64_t offset) {
   return false;
 }
 
-// One copy_file_range. Positions are counted from the beginning of the range, in both files.
+// The state of one copy_file_range call. The positions that its methods take are relative to the start of the range, in
+// both files.
 class RangeCopy {
  public:
   RangeCopy(Engine& engine, EngineImpl& parts, Handle& from, uint64_t from_offset, Handle& to, uint64_t to_offset)
@@ -74,8 +78,8 @@ Task<Result<uint64_t>> RangeCopy::Run(uint64_t length) {
     if (!copied) co_return Fail(std::move(copied).error());
     if (*copied) co_return **copied;
   }
-  // The servers copy what they have: where the file has just been made longer, the metaserver must know (EndOfData in
-  // reader.cc).
+  // If this client has extended the source, commit the new size first. The chunkservers copy whatever they have stored,
+  // and beyond the committed size that may be a dead client's leftover bytes (see EndOfData in reader.cc).
   if (source_->size() > source_->attr.size) co_await parts_.writer.Flush(source_);
   co_await parts_.writer.Settle(source_);
   if (from_offset_ >= source_->size()) co_return 0;
@@ -104,7 +108,8 @@ Task<Result<uint64_t>> RangeCopy::Run(uint64_t length) {
   co_return length;
 }
 
-// All that is left of a small file, in one read. Nothing: there may be holes.
+// Copies a range near the end of the source, under 1 MiB, with a single read. Returns the bytes copied, or nullopt
+// without copying if the range may contain holes.
 Task<Result<std::optional<uint64_t>>> RangeCopy::CopySmall(uint64_t length) {
   Result<Payload> bytes = co_await engine_.Read(from_, from_offset_, std::min(length, kWorthServers));
   if (!bytes) co_return Fail(std::move(bytes).error());
@@ -119,7 +124,8 @@ Task<Result<std::optional<uint64_t>>> RangeCopy::CopySmall(uint64_t length) {
   co_return done;
 }
 
-// Data and holes in turn. Gives how much there was: the source may have become shorter.
+// Copies the range from position `done` on, alternating between data and holes. Returns the range's final length, which
+// is less than `length` if the source has shrunk.
 Task<Result<uint64_t>> RangeCopy::CopyParts(uint64_t done, uint64_t length) {
   while (done < length) {
     Result<uint64_t> data = co_await engine_.SeekData(from_, from_offset_ + done);
@@ -128,7 +134,8 @@ Task<Result<uint64_t>> RangeCopy::CopyParts(uint64_t done, uint64_t length) {
     uint64_t data_at = data ? std::min(*data, from_offset_ + length) : from_offset_ + length;
     if (!data && data.error().code != ErrorCode::kNoDevice) co_return Fail(std::move(data).error());
     uint64_t hole = data_at - (from_offset_ + done);
-    CO_TRY(co_await parts_.leases.Acquire(target_, LeaseMode::kExclusive));  // its size may be another mount's
+    // Get the target's lease before using its size, which another client may have changed.
+    CO_TRY(co_await parts_.leases.Acquire(target_, LeaseMode::kExclusive));
     if (hole > 0) {
       if (to_offset_ + done < target_->size()) {
         constexpr int kMode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
@@ -159,7 +166,7 @@ Task<Result<uint64_t>> RangeCopy::CopyData(uint64_t begin, uint64_t length) {
       done += *copied;
       if (*copied > 0) continue;
     }
-    // Pieces end at whole MiBs of the source, so that no block is read twice.
+    // End each read at a MiB boundary of the source, so that no block is read twice.
     size_t piece = std::min<uint64_t>(length - done, kCopyPiece - at % kMaxIo);
     Result<Payload> bytes = co_await parts_.reader.Read(source_, at, piece);
     if (!bytes) co_return Fail(std::move(bytes).error());
@@ -198,8 +205,9 @@ Task<Status> RangeCopy::AcquireTarget(uint64_t begin, uint64_t length) {
   co_return parts_.core.may_write;
 }
 
-// The part that lies in one chunk of each file. 0: the servers can't. The checksums are those of a replica that is not
-// in doubt: wherever the bytes come from, they are the right ones if they match.
+// Has the chunkservers copy whole blocks directly, up to the next chunk boundary in either file. Returns the bytes
+// copied, or 0 if the servers can't do it. The expected checksums come from a replica that is known to be current, so
+// bytes that match them are right, whichever replica supplies them.
 Task<Result<uint64_t>> RangeCopy::CopyOnServers(uint64_t begin, uint64_t length) {
   const uint64_t from = from_offset_ + begin, to = to_offset_ + begin;
   const uint64_t index = from / kChunkSize, to_index = to / kChunkSize;
@@ -217,7 +225,7 @@ Task<Result<uint64_t>> RangeCopy::CopyOnServers(uint64_t begin, uint64_t length)
     const auto first = table->begin() + offset / kBlockSize;
     std::vector<uint64_t> sums(first,
                                first + static_cast<ptrdiff_t>(std::min<uint64_t>(length - at, kMaxIo) / kBlockSize));
-    if (std::ranges::find(sums, 0) != sums.end()) break;  // a hole was made there since
+    if (std::ranges::find(sums, 0) != sums.end()) break;  // a hole has been punched here since the seek
     target_->uncommitted.AddEditor(to_.cred().uid);
     ops.push_back(parts_.writer.AddCopy(target_, to_index, static_cast<uint32_t>((to + at) % kChunkSize),
                                         {location, offset}, std::move(sums)));
@@ -239,7 +247,8 @@ Task<Result<uint64_t>> Engine::CopyRange(Handle& from, uint64_t from_offset, Han
                                          uint64_t length) {
   CO_TRY(impl_->core.may_write);
   if (!to.writes()) co_return Fail(ErrorCode::kBadHandle, "the file is not open for writing");
-  // As generic_copy_file_checks() in Linux's fs/read_write.c, which does not know the flags of a mount's files.
+  // Refuse an immutable target, as generic_copy_file_checks() in Linux's fs/read_write.c does. The kernel can't do that
+  // for a FUSE mount, because it does not know the files' flags.
   CO_TRY(co_await CheckFlags(*this, impl_->core.leases.Find(to.inode()), to.inode(), to.cred(), FS_IMMUTABLE_FL));
   RangeCopy copy(*this, *impl_, from, from_offset, to, to_offset);
   Result<uint64_t> copied = co_await copy.Run(length);

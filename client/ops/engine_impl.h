@@ -1,4 +1,4 @@
-// EngineImpl: the parts of an Engine together.
+// EngineImpl: holds the components that implement an Engine.
 #pragma once
 
 #include <memory>
@@ -33,7 +33,8 @@ namespace shoal::client {
 
 class DiskCache;
 
-// See Engine, whose operations use these parts; each part knows those above it. Owner: the Engine; lives on its loop.
+// The implementation behind Engine, whose methods use these components. They are declared in order of dependency,
+// lowest first. Owned by the Engine, and used on its event loop.
 class EngineImpl final : private SessionListener {
  public:
   EngineImpl(EventLoop& loop, ClientOptions options, Metrics& metrics);
@@ -51,7 +52,7 @@ class EngineImpl final : private SessionListener {
   Writer writer{core, locator};
   ClosedFiles closed{core, writer};
   Reader reader{core, locator, writer};
-  std::unique_ptr<DiskCache> disk_cache;  // null: none
+  std::unique_ptr<DiskCache> disk_cache;  // null if there is no disk cache
   OpenFiles opens{core, locator};
   Locks locks{core};
   LossCheck losses{core, locator, writer, reader};
@@ -78,7 +79,7 @@ class EngineImpl final : private SessionListener {
   void Interrupt();
   void InterruptWhenStalled(Duration patience, SteadyTime since);
 
-  // ---- SessionListener: session_events.cc ----
+  // ---- SessionListener; defined in session_events.cc ----
   void FillOpen(pb::OpenSessionRequest& request) override;
   void HearRights(const pb::ClientRights& rights) override;
   void LocksLost(const pb::OpenSessionResponse& response) override;
@@ -101,10 +102,11 @@ class EngineImpl final : private SessionListener {
   Task<void> TryUnreached(std::string address);
 
   InodeId root_ = kRootInode;
-  uint32_t key_ = 0;   // serial number of the client's key; 0: it has the cluster's
-  Status key_allows_;  // an error with a key that is read-only
+  uint32_t key_ = 0;   // serial number of the client's access key; 0 if it uses the cluster key
+  Status key_allows_;  // an error if the client's access key is read-only
   Engine::Renew renew_;
-  std::vector<std::pair<Hear, Request>> postponed_;  // the metaserver's, until Proceed
+  // Requests from the metaserver that arrived while this process was taking over a mount. They are handled by Proceed.
+  std::vector<std::pair<Hear, Request>> postponed_;
   std::unique_ptr<EventLoop::Timer> tick_, stall_timer_;
 };
 

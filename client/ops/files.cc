@@ -1,4 +1,4 @@
-// The operations on open files: open, read, write, flush, fsync, close, lock.
+// The methods of Engine for open files: open, read, write, flush, fsync, close and lock.
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -26,9 +26,11 @@ Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
     CO_TRY(impl_->core.session.numbers().CheckLive(inode));
     impl_->core.activity.Opens(cred, impl_->core.session.Clock(), flags);
   }
-  // As opendir(3) does; the listing may then come from a cache. Programs open a directory without it for fsync.
+  // opendir(3) passes O_DIRECTORY, so record here that the process lists the directory: the listing itself may come
+  // from a cache. An open that is only for fsync usually lacks the flag.
   if (flags & O_DIRECTORY) impl_->core.activity.Lists(cred, inode);
-  // The caller may save what it reads as a new file of this name, which then takes over the file's editors.
+  // The metaserver records which users have changed a file. If the caller saves what it reads as a new file of this
+  // name, the new file inherits that record. So commit other users' pending writes first, to get those users into it.
   if (const StatePtr open = impl_->core.shares_chunks ? impl_->core.Find(inode) : nullptr;
       open && !open->IsClean() && open->uncommitted.HasEditorBesides(cred.uid))
     co_await impl_->writer.Flush(open);
@@ -43,7 +45,7 @@ Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
   bool truncates = (flags & O_TRUNC) != 0;
   const Pin pin(core, state);
   if (truncates) {
-    // Written out first: it must not be lost if the truncation is refused.
+    // Flush buffered data first, so that it is not lost if the truncation is refused.
     co_await impl_->writer.BlockWrites(state);
     if (!state->IsClean()) co_await impl_->writer.Flush(state);
   }
@@ -51,7 +53,8 @@ Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
   pb::OpenRequest request;
   request.set_inode(inode.value);
   request.set_flags(static_cast<uint32_t>(flags & (O_ACCMODE | O_TRUNC | O_APPEND | kOpenToExecute)));
-  // An open counts for the session, but only a truncating one changes anything that is kept.
+  // The metaserver counts every open in the session, but only a truncating open changes stored metadata, and so is sent
+  // as a mutation.
   const uint64_t since = core.leases.Now();
   Result<pb::OpenResponse> response = co_await core.session.Call<pb::OpenResponse>(
       pb::OPEN, request, cred, truncates ? CallKind::kMutate : CallKind::kRead);
@@ -76,8 +79,9 @@ Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
 Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t length) {
   StatePtr state = handle.state_;
   const LeaseBook& leases = impl_->core.leases;
-  if (state->opens.HasUnreported() && !state->locations.Cover(state->size()))
-    impl_->opens.ReportLate(state);  // only who has it open may ask, whatever its mode
+  // The read will have to fetch chunk locations. The metaserver gives them out regardless of the file's mode only if it
+  // knows that the file is open here, so report the open now.
+  if (state->opens.HasUnreported() && !state->locations.Cover(state->size())) impl_->opens.ReportLate(state);
   for (;;) {
     CO_TRY(impl_->core.CheckLocks(handle));
     CO_TRY(co_await impl_->leases.Acquire(state, LeaseMode::kShared));
@@ -85,7 +89,8 @@ Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t lengt
     Result<Payload> result = co_await ReadUnderLease(handle, offset, length);
     CO_TRY(state->lock_users.Check(handle.number()));
     if (result && !state->held.empty()) state->held.Cover(offset, &*result);
-    // Whoever asked may cache it: it must be true still, or be dropped with what the lease covers.
+    // The caller may cache the result. So return it only if the lease was held throughout, or if a lease recall in
+    // progress will still invalidate the caller's cache. Otherwise read again.
     if (!result || HeldSince(state->inode, since)) co_return result;
     if (impl_->core.ending.Permit(state->inode, LeaseUse::kRead) && state->lease.AnswerRead(epoch, offset + length))
       co_return result;
@@ -125,7 +130,7 @@ Task<Result<uint64_t>> Engine::Append(Handle& handle, Buffer record) {
   return impl_->admission.Append(handle, std::move(record));
 }
 
-// ---- writing out ----
+// ---- flush, close and fsync ----
 
 bool Engine::CloseNow(Handle& handle) {
   const StatePtr& state = handle.state_;
@@ -195,8 +200,10 @@ Task<Status> Engine::SetLock(const Cred& cred, const Handle& handle, uint64_t ow
   if (range.exclusive) impl_->core.activity.Locks(cred, impl_->core.session.Clock());
   CO_TRY(impl_->core.CheckLocks(handle));
   CO_TRY(co_await impl_->locks.Lock(cred, key, range, wait_id));
-  if (impl_->core.IsVirtual(key.inode)) co_return Status{};                // it can't be lost
-  const Status usable = handle.state_->lock_users.Check(handle.number());  // it may have lost another one meanwhile
+  // The metaserver does not track locks on files in snapshots, so such a lock can't be lost.
+  if (impl_->core.IsVirtual(key.inode)) co_return Status{};
+  // The handle may have lost another lock during the wait. If so, give the new lock back and fail.
+  const Status usable = handle.state_->lock_users.Check(handle.number());
   if (usable) handle.state_->lock_users.Locked(handle.number(), owner, flock);
   else (void)co_await impl_->locks.Unlock(cred, key, range);
   co_return usable;
@@ -205,7 +212,8 @@ Task<Status> Engine::SetLock(const Cred& cred, const Handle& handle, uint64_t ow
 Task<Status> Engine::Unlock(const Cred& cred, InodeId inode, uint64_t owner, bool flock, const LockRange& range) {
   const Locks::Key key{inode, owner, flock};
   impl_->core.activity.Unlocks(cred);
-  // Without the lease nothing would make the next holder wait for what was written under the lock.
+  // If data is still buffered from a lease that was lost, flush it before unlocking. There is no lease to recall, so
+  // nothing else would make the lock's next holder wait for that data.
   const StatePtr state = impl_->core.Find(inode);
   if (state && state->lease.expected_change() != 0) co_await impl_->writer.Flush(state);
   co_return co_await impl_->locks.Unlock(cred, key, range);
@@ -241,7 +249,8 @@ Task<void> Engine::OwnIfUnshared(const Handle& handle) {
   const StatePtr& state = handle.state();
   if (!state->only_user || !impl_->core.may_write || !CheckLocks(handle)) co_return;
   (void)co_await impl_->leases.Acquire(state, LeaseMode::kExclusive);
-  // The others have now reported their opens. An unlock of nothing brings the metaserver's word on those.
+  // Taking the exclusive lease has made other clients report their opens. Send an unlock that changes nothing, because
+  // its answer says whether any other client has the file open.
   const Locks::Key nobody{state->inode, UINT64_MAX, false};
   (void)co_await impl_->locks.Unlock(handle.cred(), nobody, LockRange{.start = LockRange::kEnd});
 }

@@ -1,4 +1,4 @@
-// The operations on names: lookup, create, remove, rename, list.
+// The methods of Engine for directory entries: lookup, create, remove, rename and list.
 #include <fcntl.h>
 #include <linux/fs.h>
 
@@ -9,7 +9,8 @@ namespace {
 
 void FillText(std::string* to, std::string_view name) { to->assign(name.data(), name.size()); }
 
-// The metaserver does not find a `.snapshots` that programs can see.
+// Returns the error to report for a failed removal or rename of `name`. The metaserver answers kNotFound for
+// `.snapshots`, a virtual directory. If programs can see that directory, this returns kReadOnly instead.
 Task<Error> WhyNotRemoved(EngineImpl& engine, const Cred& cred, InodeId parent, std::string_view name, Error error) {
   if (error.code != ErrorCode::kNotFound || name != kSnapshotListName) co_return error;
   const Result<InodeId> list = co_await engine.lists.Find(cred, parent);
@@ -17,13 +18,15 @@ Task<Error> WhyNotRemoved(EngineImpl& engine, const Cred& cred, InodeId parent, 
   co_return error;
 }
 
-// The metaserver recalls only what other clients have gathered.
+// Flushes this client's pending writes to the file, before a request that checks whether the file has changed. The
+// metaserver makes only other clients flush theirs.
 Task<void> WriteOutOwn(EngineImpl& engine, InodeId inode) {
   const StatePtr state = engine.core.Find(inode);
   if (state && !state->IsClean()) co_await engine.writer.Flush(state);
 }
 
-// UNLINK or RMDIR.
+// Removes a name. `method` is UNLINK or RMDIR. If `unchanged` is set, fails unless the name still refers to that inode,
+// with the same change counter.
 Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method method, InodeId parent,
                           std::string_view name, const Attr* unchanged = nullptr) {
   CO_TRY(CheckName(name));
@@ -31,7 +34,9 @@ Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method metho
   pb::UnlinkRequest request;
   request.set_parent(parent.value);
   FillText(request.mutable_name(), name);
-  const bool is_known = cred.process || !engine.leases.HasCaches();  // a mount can't see into other pid namespaces
+  // Tell the metaserver which process removes the name, if that is known. A mount can't identify callers in other pid
+  // namespaces.
+  const bool is_known = cred.process || !engine.leases.HasCaches();
   if (is_known) engine.core.activity.Removes(cred, engine.core.session.Clock(), &request);
   const UnderWay::Mark removal = engine.names.BeginRemoval();
   const uint64_t session = engine.core.session.id();
@@ -79,15 +84,17 @@ Task<Result<Attr>> Engine::Lookup(const Cred& cred, InodeId parent, std::string_
 }
 
 Task<Result<Attr>> Engine::LookUpEntry(const Cred& cred, InodeId parent, std::string_view name, bool to_read) {
-  const bool plain = name != "." && name != "..";  // those are in no listing
+  const bool plain = name != "." && name != "..";  // "." and ".." are not cached as names
   LeaseBook& leases = impl_->core.leases;
   const InodeId* known = nullptr;
   bool with_directory = false;
   if (impl_->leases.HasCaches()) {
-    // A mount's kernel has seen to the permission to look, and lets nobody change the name meanwhile.
+    // In a mount, the kernel has already checked the permission to search the directory, and keeps local programs from
+    // changing the name during the lookup.
     if (plain) known = leases.FindName(parent, std::string(name));
   } else {
-    // After the machine has slept, others may have changed everything.
+    // Give up the leases if the metaserver has long been silent, as after a suspend: other clients may have changed
+    // anything meanwhile.
     impl_->core.DoubtLeasesIfSilent();
     const Attr* directory = leases.Find(parent);
     with_directory = !directory;
@@ -150,9 +157,10 @@ Task<Result<Opened>> Engine::Create(const Cred& cred, InodeId parent, std::strin
   if (std::optional<Opened> early =
           unnamed ? std::nullopt : impl_->early.Create(impl_->core.session.Acting(cred), request, flags))
     co_return std::move(*early);
+  // With O_TMPFILE the request's name is empty, and so matches no directory entry.
   const InodeId* known = impl_->names.Find(parent, request.name());
   const InodeId there = known ? *known : InodeId();
-  const NameChanges::Request change(impl_->names, parent, name);  // none has the name ""
+  const NameChanges::Request change(impl_->names, parent, name);
   const uint64_t grant_epoch = impl_->core.gate.grant_epoch();
   Result<pb::OpenResponse> response =
       co_await impl_->core.session.Call<pb::OpenResponse>(pb::CREATE, request, cred, CallKind::kMutate);
@@ -167,7 +175,8 @@ Task<Result<Opened>> Engine::Create(const Cred& cred, InodeId parent, std::strin
   StatePtr state = impl_->core.State(InodeId(response->attr().inode()));
   opened.handle = impl_->opens.MakeHandle(state, cred, flags);
   if (!opened.created && (flags & O_TRUNC) && !state->IsClean()) {
-    // Data written here before the truncation was still on its way.
+    // This client still had writes pending when the metaserver truncated the file. Truncate again, so that they don't
+    // survive.
     AttrChange to_nothing;
     to_nothing.size = 0;
     Result<Attr> truncated = co_await SetAttr(cred, state->inode, to_nothing, opened.handle.get());
@@ -279,7 +288,7 @@ Task<Result<Attr>> Engine::Unlink(const Cred& cred, InodeId parent, std::string_
 }
 
 Task<Result<pb::RemoveTreeResponse>> Engine::RemoveTree(const Cred& cred, pb::RemoveTreeRequest& request) {
-  // What this client has cached there is recalled from it, too.
+  // The metaserver recalls this client's leases in the tree too, so the caches need no update here.
   Result<pb::RemoveTreeResponse> response =
       co_await impl_->core.session.Call<pb::RemoveTreeResponse>(pb::REMOVE_TREE, request, cred, CallKind::kRead);
   if (response) impl_->core.space.GiveBack(response->bytes());
@@ -290,8 +299,9 @@ Task<Result<Attr>> Engine::Rmdir(const Cred& cred, InodeId parent, std::string_v
   return Remove(*impl_, cred, pb::RMDIR, parent, name);
 }
 
-// Programs replace a file by writing a new one and giving it the name: all replicas have its bytes before that, or the
-// old file stays. `commit`: if not null, it may get a commit that is still under way.
+// Flushes a file before it is renamed, and returns any unreported write error. Programs replace a file by renaming a
+// new one over it, so the old file must stay unless all replicas have the new bytes. If `commit` is not null, the
+// commit of the file's size may be left in flight, and is then stored in `*commit`.
 static Task<Status> WriteOutBeforeRename(EngineImpl& impl, InodeId inode, std::shared_ptr<EarlyCommit>* commit) {
   Core& core = impl.core;
   if (!core.Find(inode) && !core.unheard_errors.contains(inode)) co_return Status{};
@@ -305,7 +315,8 @@ static Task<Status> WriteOutBeforeRename(EngineImpl& impl, InodeId inode, std::s
 
 static Task<Status> AwaitCommit(EngineImpl& impl, InodeId inode, std::shared_ptr<EarlyCommit> commit) {
   CO_TRY(co_await WriteOutBeforeRename(impl, inode, nullptr));
-  co_return commit->outcome;  // a handle may have heard of the error first
+  // The commit's error may already have been reported to a file handle, so that the call above missed it.
+  co_return commit->outcome;
 }
 
 Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, std::string_view name,
@@ -331,7 +342,9 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   const UnderWay::Mark removal = impl_->names.BeginRemoval();
   co_await impl_->opens.ReportBeforeRemoval(impl_->names.Find(new_parent, request.new_name()));
   known = impl_->core.leases.FindName(parent, request.name());
-  // A rename that replaces a file waits once: for the commit if it can then be early, and else for its own answer.
+  // A rename that replaces a file should wait for the metaserver only once. With exclusive leases on the target and its
+  // directory, wait here for the commit of the source's size, so that the rename can be asynchronous. Otherwise send
+  // the rename right after the commit, and wait only for the rename.
   const InodeId* target = impl_->names.Find(new_parent, request.new_name());
   const bool replaces_own = target && *target && impl_->core.leases.Own(*target) && impl_->core.leases.Own(new_parent);
   if (commit && (commit->ended || replaces_own || (known && *known != source))) {
@@ -362,12 +375,13 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   const bool to =
       response && (parent == new_parent ? from : impl_->core.AttrOf(response->new_directory(), change.since()).leased);
   const InodeId inode(response ? response->inode() : 0), replaced(response ? response->replaced_inode() : 0);
-  // The answer does not tell what a whiteout is.
+  // RENAME_WHITEOUT leaves a new inode under the old name. The answer does not identify it, so don't cache that name.
   leases.ChangedName(parent, name, flags & RENAME_EXCHANGE ? replaced : InodeId(), from && !(flags & RENAME_WHITEOUT));
   leases.ChangedName(new_parent, new_name, inode, to);
   if (commit && !response && response.error().code == ErrorCode::kStale) {
     CO_TRY(co_await AwaitCommit(*impl_, source, commit));
-    co_return co_await Rename(cred, parent, name, new_parent, new_name, flags);  // a later change has come between
+    // The commit succeeded, but the file changed again before the rename, so start over.
+    co_return co_await Rename(cred, parent, name, new_parent, new_name, flags);
   }
   if (!response) {
     Error why = co_await WhyNotRemoved(*impl_, cred, parent, name, response.error());
@@ -375,7 +389,8 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   }
   for (InodeId changed : {inode, replaced}) {
     leases.Changed(changed);
-    // The answer does not tell how they are, and what is open here compares change counters when a lease is lost.
+    // The answer lacks these inodes' new attributes, so refetch them for open files. After a lost lease, the client
+    // needs an open file's current change counter to tell whether another client has changed it.
     if (StatePtr state = impl_->core.Find(changed); state && state->opens.count() > 0)
       impl_->core.RefreshInBackground(std::move(state));
   }
@@ -407,7 +422,9 @@ Task<Status> Engine::FsyncDir(const Cred& cred, InodeId inode) {
   Core& core = impl_->core;
   EarlyCalls& early = impl_->early.calls();
   Result<pb::FsyncResponse> response;
-  do {  // the answer comes after those to early calls, whose review may change more
+  // The metaserver answers FSYNC after earlier asynchronous operations. If it has refused one of those, the client may
+  // resend it, so wait for that and sync again.
+  do {
     co_await early.Reviewed();
     if (core.session.IsAllDurable() && core.leases.HeldSince(inode, core.synced_at) && core.leases.Own(inode)) break;
     const uint64_t asked = core.leases.Now();

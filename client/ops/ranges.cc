@@ -1,4 +1,4 @@
-// The operations on ranges of open files: holes, preallocation.
+// The methods of Engine for ranges of open files: SEEK_DATA, SEEK_HOLE, listing extents, and fallocate.
 #include <linux/falloc.h>
 #include <sys/stat.h>
 
@@ -12,8 +12,11 @@ namespace shoal::client {
 namespace {
 
 constexpr uint64_t kAskedAtOnce = 64;
-constexpr uint64_t kSearched = 300'000;  // holes of whole chunks, 18 TiB: some seconds
-constexpr Duration kDeletion = 8s;       // chunkservers that are not full delete files after five seconds
+// Most chunks that SEEK_DATA examines one by one. That covers 18 TiB, and takes a few seconds.
+constexpr uint64_t kSearched = 300'000;
+// How long fallocate retries for lack of space after this client has deleted data. Chunkservers that are not full
+// delete replicas only after five seconds.
+constexpr Duration kDeletion = 8s;
 
 Task<uint64_t> FindExtent(EngineImpl& engine, Cred cred, InodeId inode, uint64_t index) {
   pb::FindExtentRequest request;
@@ -21,7 +24,9 @@ Task<uint64_t> FindExtent(EngineImpl& engine, Cred cred, InodeId inode, uint64_t
   request.set_first_index(index);
   Result<pb::FindExtentResponse> response =
       co_await engine.core.session.Call<pb::FindExtentResponse>(pb::FIND_EXTENT, request, cred, CallKind::kRead);
-  if (!response) co_return index;  // an earlier metaserver, which can't tell; else asking for the chunk fails as well
+  // On an error, skip nothing. An older metaserver lacks FIND_EXTENT, and any other error will recur when the caller
+  // asks for the chunk.
+  if (!response) co_return index;
   co_return response->found() ? std::max(index, response->index()) : kMaxFileSize / kChunkSize;
 }
 
@@ -31,7 +36,8 @@ Task<Result<uint64_t>> Seek(EngineImpl& engine, StatePtr state, uint64_t offset,
   uint64_t size = state->size();
   if (offset >= size) co_return Fail(ErrorCode::kNoDevice, "the offset is at or beyond the end of the file");
   for (uint64_t index = offset / kChunkSize, looked = 0; index * kChunkSize < size; ++index, ++looked) {
-    // A file system may take a hole for data (lseek(2)): one that an earlier metaserver can't skip would take hours.
+    // An older metaserver can't skip holes, and searching a huge hole chunk by chunk would take hours. So stop and
+    // report data here, which lseek(2) allows.
     if (data && looked > kSearched) co_return index* kChunkSize;
     if (index > offset / kChunkSize && !state->locations.Find(index)) {
       if (data) index = co_await FindExtent(engine, state->cred, state->inode, index);
@@ -48,7 +54,8 @@ Task<Result<uint64_t>> Seek(EngineImpl& engine, StatePtr state, uint64_t offset,
       continue;
     }
     Result<std::vector<uint64_t>> table = co_await engine.reader.ReadTable(state, index, location);
-    if (!table) {  // data may always be said to be there
+    // If the checksum table can't be read, treat the whole chunk as data, which lseek(2) allows.
+    if (!table) {
       if (data) co_return begin;
       continue;
     }
@@ -63,11 +70,12 @@ Task<Result<uint64_t>> Seek(EngineImpl& engine, StatePtr state, uint64_t offset,
   co_return size;
 }
 
-// The parts of [offset, end) that are less than a chunk; whole chunks are dropped by the metaserver. False: there was
-// nothing to write.
+// Writes zeros to the parts of [offset, end) that cover less than a whole chunk; the metaserver removes whole chunks
+// later. Returns false if there was nothing to write.
 Task<Result<bool>> WriteZeros(EngineImpl& engine, const Handle& handle, uint64_t offset, uint64_t end) {
   const StatePtr& state = handle.state();
-  // Others may have made it longer, and have what they wrote there with them.
+  // Other clients may have extended the file, and still have those writes buffered. Taking the exclusive lease makes
+  // them flush.
   CO_TRY(co_await engine.leases.Acquire(state, LeaseMode::kExclusive));
   uint64_t last = std::min(end, (state->size() + kBlockSize - 1) / kBlockSize * kBlockSize);
   bool any = false;
@@ -100,7 +108,8 @@ Task<Status> Allocate(EngineImpl& engine, const Handle& handle, int mode, uint64
   if (zero) {
     CO_TRY_ASSIGN(const bool written, co_await WriteZeros(engine, handle, offset, end));
     CO_TRY(state->errors.Since(errors));
-    // Such zeros are a write like any other, of which the metaserver was told by now.
+    // The zeros were an ordinary write, which the flush has already committed. So FALLOCATE is needed only to remove
+    // whole chunks, extend the file or clear set-id bits.
     const bool whole_chunks = (offset + kChunkSize - 1) / kChunkSize < end / kChunkSize;
     const bool grows = (mode & FALLOC_FL_KEEP_SIZE) == 0 && end > state->size();
     if (written && !whole_chunks && !grows && (state->attr.mode & (S_ISUID | S_ISGID)) == 0) co_return Status{};
@@ -111,7 +120,8 @@ Task<Status> Allocate(EngineImpl& engine, const Handle& handle, int mode, uint64
   request.set_offset(offset);
   request.set_length(length);
   const uint64_t since = engine.core.leases.Now();
-  // As writes do, this waits for the room of what the client has just deleted.
+  // If this client has just deleted data, retry for a while on ENOSPC, as writes do, since that space is about to be
+  // freed.
   const SteadyTime deadline = Core::Now() + (engine.core.space.IsComing() ? kDeletion : Duration{0});
   const auto ask = [&] {
     return engine.core.session.Call<pb::AttrResponse>(pb::FALLOCATE, request, handle.cred(), Core::ChangeOf(*state));
@@ -129,7 +139,8 @@ Task<Status> Allocate(EngineImpl& engine, const Handle& handle, int mode, uint64
   }
   if (zero) {
     state->locations.Forget(offset / kChunkSize, end / kChunkSize);
-    // Whole chunks are gone. The zeros in the others are unstable, too: old bytes must not come back beneath an fsync.
+    // Forget the unsynced writes to the chunks that were removed. Keep tracking partly zeroed chunks: their zeros are
+    // unsynced writes too, and fsync must notice if the old bytes come back.
     const uint64_t first = (offset + kChunkSize - 1) / kChunkSize, behind = end / kChunkSize;
     if (first < behind) state->writers.ForgetUnstable(first * kChunkSize, behind * kChunkSize);
   }
@@ -182,7 +193,9 @@ Task<Status> Engine::Fallocate(Handle& handle, int mode, uint64_t offset, uint64
                mode == FALLOC_FL_ZERO_RANGE || mode == (FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE);
   if (!known) co_return Fail(ErrorCode::kNotSupported, "fallocate mode " + std::to_string(mode) + " is not supported");
   StatePtr state = handle.state_;
-  if ((mode & ~FALLOC_FL_KEEP_SIZE) != 0) {  // the metaserver would refuse it when the zeros are written
+  // Check the immutable and append-only flags here, because the metaserver would refuse only after the zeros were
+  // written.
+  if ((mode & ~FALLOC_FL_KEEP_SIZE) != 0) {
     CO_TRY(co_await CheckFlags(*this, impl_->core.leases.Find(state->inode), state->inode, handle.cred_,
                                FS_IMMUTABLE_FL | FS_APPEND_FL));
   }

@@ -20,12 +20,13 @@ namespace shoal::client {
 // - There is enough buffer memory, and enough quota is reserved for this client.
 // - For an append, the file's size is known.
 //
-// The write then goes to the Writer. While the cluster has ample free space it is only buffered; otherwise Write
-// returns when all replicas have it.
+// The write then goes to the Writer. Normally it is only buffered. If MayGather forbids that, as when the cluster is
+// short of space, Write returns when all replicas have it.
 //
 // Owner: EngineImpl; runs on its event loop. Errors: kBadHandle, kFileTooBig, kQuota, kReadOnly, kStale (see
 // FileLease::CheckMappedWrite), kInterrupted if the caller has stopped waiting, kCancelled if the client is stopping,
-// and the metaserver's errors. A write that is not buffered also returns the errors of storing it, such as kNoSpace.
+// kIo if a file lock was lost, and the metaserver's errors. A write that is not buffered also returns the errors of
+// storing it, such as kNoSpace.
 class WriteAdmission {
  public:
   WriteAdmission(Core& core, Writer& writer, MappedStores& stores, OpenFiles& opens, LeaseKeeper& leases)
@@ -54,7 +55,7 @@ class WriteAdmission {
   Task<void> AppendAll(StatePtr state, Records records);
   // Returns whether a write may be buffered, that is, acknowledged before the chunkservers have it. That needs ample
   // free space (FreeSpace), and a connection to the metaserver, without which the client would not learn that space has
-  // run low.
+  // run low. Also, no snapshot may be in preparation, and the write must not need a copy-on-write of its chunk.
   bool MayGather(const Handle& handle, uint64_t offset, size_t bytes, const WriteHow& how) const;
   bool MayNeedCopy(const InodeState& state, uint64_t index) const;
   std::optional<Result<uint64_t>> Take(Handle& handle, uint64_t offset, const Buffer& data, const WriteHow& how);

@@ -10,7 +10,7 @@ namespace shoal::client {
 // Holds back this client's writes while the metaserver records a snapshot. The client answers the HOLD step of
 // PAUSE_WRITES only when the metaserver has every change that was acknowledged to programs. After that, the client
 // needs a new permission from the metaserver to write any chunk, even if the pause ends by timeout. Files that the
-// request exempts are not flushed, and stay writable.
+// request exempts are not flushed and keep their permissions, but writes to them wait too.
 // Owner: EngineImpl; lives on its loop. Errors go to the metaserver, which tries again.
 class WritePause {
  public:

@@ -6,10 +6,11 @@
 namespace shoal::client {
 namespace {
 
-constexpr uint32_t kPlainReads = 4;           // of a run, before it is widened
-constexpr uint64_t kFirstWidened = 64 << 10;  // then four times as much each time
+constexpr uint32_t kPlainReads = 4;  // this many small reads in a row are sent unchanged; later ones are widened
+constexpr uint64_t kFirstWidened = 64 << 10;  // size of the first widened read; it then quadruples, up to 1 MiB
 
-// A read ends so only after it has waited for the whole timeout, which no program is to wait twice.
+// Returns whether a read has failed after waiting for the full timeout. A prefetch that failed this way is not
+// repeated, so that the program does not wait that long twice.
 bool HasTimedOut(const Error& error) {
   return error.code == ErrorCode::kTimeout || error.code == ErrorCode::kUnavailable;
 }
@@ -45,7 +46,7 @@ void ReadAhead::DropOld(uint64_t before) {
     const Block& block = *entry.second;
     return block.epoch != state->data_epoch || (block.done && now - block.when > 1s);
   });
-  if (unused > 0) run = 0;  // the reader is too slow for so much
+  if (unused > 0) run = 0;  // prefetched data was discarded, so go back to small fetches
 }
 
 bool ReadAhead::Expire() {
@@ -53,7 +54,8 @@ bool ReadAhead::Expire() {
   return !blocks.empty();
 }
 
-// The kernel reads one page at a time, and nothing ahead, where it has pages that were only partly written.
+// Fetches more than was asked for if the read continues a series of small reads. This is needed because the kernel
+// reads partly written pages one at a time, without its own read-ahead.
 void ReadAhead::Widen(uint64_t offset, size_t length) {
   if (std::exchange(run_epoch, state->data_epoch) != state->data_epoch || length > kSmallRead) run = 0;
   if (length > kSmallRead || Find(offset) || ++run <= kPlainReads) return;
@@ -89,7 +91,7 @@ Task<Result<Payload>> ReadAhead::Read(uint64_t offset, size_t length) {
     uint64_t number = at / kBlock;
     const std::shared_ptr<Block> block = Find(at);
     if (!block) {
-      // Up to the next block that is here or on its way.
+      // Not prefetched: read directly, up to the next block that is cached or being fetched.
       auto after = blocks.upper_bound(number);
       uint64_t stop = after == blocks.end() ? offset + length : std::min(offset + length, after->first * kBlock);
       Result<Payload> read = co_await reader.Read(state, at, stop - at);
@@ -105,7 +107,7 @@ Task<Result<Payload>> ReadAhead::Read(uint64_t offset, size_t length) {
       std::erase_if(blocks, [&](const auto& entry) { return entry.second == block; });
       if (block->epoch == state->data_epoch && HasTimedOut(block->result.error()))
         co_return Fail(block->result.error());
-      continue;  // it is read in the ordinary way
+      continue;  // the prefetch failed or is outdated, so the next iteration reads directly
     }
     size_t skip = at - block->begin;
     size_t want = std::min<uint64_t>(offset + length, block->end) - at;
@@ -124,9 +126,11 @@ Task<Result<Payload>> ReadAhead::Read(uint64_t offset, size_t length) {
     at += got;
     if (got == want) continue;
     if (at >= state->size()) break;
-    std::erase_if(blocks, [&](const auto& entry) { return entry.second == block; });  // an append has ended since
+    // The block is short because the file has grown since it was fetched. Discard it, and read the rest directly.
+    std::erase_if(blocks, [&](const auto& entry) { return entry.second == block; });
   }
-  if (offset + length >= state->size()) blocks.clear();  // the file may stay open for long
+  // At the end of the file, free the blocks now, since the file may stay open for a long time.
+  if (offset + length >= state->size()) blocks.clear();
   co_return payload;
 }
 

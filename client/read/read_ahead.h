@@ -1,4 +1,4 @@
-// ReadAhead: what a sequential reader will ask for next.
+// ReadAhead: prefetches the data that a sequential reader will ask for next.
 #pragma once
 
 #include <map>
@@ -8,27 +8,30 @@
 
 namespace shoal::client {
 
-// MiB blocks of a file that are fetched before they are asked for. Owner: a Handle or FilePrefetcher (shared with the
-// fetches under way); lives on the engine's loop. Blocks are thrown away when the file was written here since, or after
-// a second. A run of small reads is also widened: each request fetches more than the one before, up to a block.
+// Holds prefetched data of one file, in blocks of up to 1 MiB. A block is discarded if the file's data may have
+// changed, or a second after it arrived. A series of small reads is also widened: each fetch asks for more than the
+// last, up to a whole block. Owned by a Handle or the FilePrefetcher, and shared with the fetches in flight. Used on
+// the engine's event loop.
 struct ReadAhead : std::enable_shared_from_this<ReadAhead> {
   ReadAhead(Core& c, Reader& r, StatePtr s) : core(c), reader(r), state(std::move(s)), done(c.loop) {}
 
   static constexpr size_t kSmallRead = 32 << 10;
 
-  // As Reader::Read.
+  // Reads like Reader::Read, but uses prefetched data, and prefetches more if the reads are sequential.
   Task<Result<Payload>> Read(uint64_t offset, size_t length);
-  // The first read will begin at the start: what it will want is fetched.
+  // Starts fetching the file's first MiB, for a reader that is expected to begin there.
   void Expect() { Begin(0, kBlock); }
-  // Frees what is too old to be used. False: nothing is left.
+  // Frees the blocks that are expired or outdated. Returns whether any block is left.
   bool Expire();
 
-  bool bridges_gaps = true;  // a run of small reads may skip pages, as the kernel's skips those that it has
-  bool watched = false;      // by FilePrefetcher
+  // If true, small reads count as a series even if they skip a few pages, as the kernel does for pages that it has
+  // cached.
+  bool bridges_gaps = true;
+  bool watched = false;  // whether the FilePrefetcher calls Expire periodically
 
  private:
   struct Block {
-    uint64_t begin = 0, end = 0;  // in the file: its MiB, or a part of it
+    uint64_t begin = 0, end = 0;  // file offsets, within one aligned MiB
     Result<Payload> result = Payload();
     bool done = false;
     SteadyTime when{};
@@ -46,10 +49,10 @@ struct ReadAhead : std::enable_shared_from_this<ReadAhead> {
   Reader& reader;
   StatePtr state;
   WaitList done;
-  std::map<uint64_t, std::shared_ptr<Block>> blocks;  // by block number
-  uint64_t next = 0;                                  // where a sequential reader goes on
-  uint64_t window = 0;                                // bytes fetched ahead: doubles up to options.read_ahead
-  uint32_t run = 0;                                   // requests for small reads that followed each other
+  std::map<uint64_t, std::shared_ptr<Block>> blocks;  // keyed by file offset / kBlock
+  uint64_t next = 0;                                  // the offset at which a sequential reader would continue
+  uint64_t window = 0;                                // bytes to fetch ahead; doubles up to options.read_ahead
+  uint32_t run = 0;                                   // small reads in the current series that needed a fetch
   uint64_t run_epoch = 0;
 };
 

@@ -12,22 +12,23 @@
 namespace shoal::client {
 namespace {
 
-constexpr Duration kReportInterval = 5s;  // of one chunk, for reads
+constexpr Duration kReportInterval = 5s;  // least time between two reports of a chunk's bad replicas to the metaserver
 constexpr Duration kBadReplica = 60s;
 constexpr Duration kReadConnectTry = 1s;
 constexpr int kCorruptRounds = 3;
 constexpr Duration kLongestRead = 60s;
-constexpr uint64_t kOtherAnswers = 64 << 10;  // bytes that may come before those that are awaited
-constexpr uint64_t kSmallFile = 1 << 20;      // one or two requests
+// Allowance for bytes of other replies that may arrive on a connection before the reply to a read.
+constexpr uint64_t kOtherAnswers = 64 << 10;
+constexpr uint64_t kSmallFile = 1 << 20;  // a file up to this size takes only one or two read requests
 
-// A local replica is preferred until this client awaits so much from its server. A busy client thus still uses all
-// disks.
+// A local replica is preferred only while the load of this client's unanswered reads at its server is below this many
+// bytes. So a busy client still uses the other servers' disks.
 constexpr uint64_t kLocalLoad = 8 << 20;
-constexpr uint64_t kLoadOfSmallRead = 2 << 20;  // a small read costs a seek, however few bytes it has
+constexpr uint64_t kLoadOfSmallRead = 2 << 20;  // a small read counts as this many bytes, because it costs a seek
 
 uint64_t LoadOf(uint32_t length) { return length < LoopPool::kWorthwhileBytes ? kLoadOfSmallRead : length; }
 
-// One buffer of zeros that all holes share.
+// Returns a buffer of zeros that all reads of holes share.
 const Buffer& Zeros() {
   static const Buffer zeros = Buffer::Zeros(kMaxIo);
   return zeros;
@@ -36,9 +37,10 @@ const Buffer& Zeros() {
 uint32_t RoundDown(uint32_t n) { return n / kBlockSize * kBlockSize; }
 uint32_t RoundUp(uint32_t n) { return (n + kBlockSize - 1) / kBlockSize * kBlockSize; }
 
-// Where in the chunk a read is to end that wants [begin, end): zeros follow. Behind the end of the file that the
-// metaserver knows there may be what a dead client has left, until somebody is granted to write there or commits a
-// larger size. If it was this client, what is there is its own.
+// Returns where to stop reading the range [begin, end) of chunk `index`; the caller fills the rest with zeros. Beyond
+// the file size that the metaserver knows, the chunk may hold a dead client's leftover bytes, so those are not read.
+// But if this client has a write grant for the chunk, or uncommitted writes in it, the bytes there are its own, and the
+// whole range is read.
 uint32_t EndOfData(const InodeState& state, uint64_t index, const Location& location, uint32_t begin, uint32_t end) {
   if (location.lease != 0 || state.uncommitted.HasSent(index)) return end;
   const uint64_t start = index * kChunkSize;
@@ -46,14 +48,14 @@ uint32_t EndOfData(const InodeState& state, uint64_t index, const Location& loca
   return static_cast<uint32_t>(std::clamp<uint64_t>(known, begin, end));
 }
 
-// What a server answers when its own copy is no good.
+// Returns whether `code` is a chunkserver's way of saying that its replica is missing, corrupt or unreadable.
 bool SaidToBeBad(ErrorCode code) {
   return code == ErrorCode::kNoReplica || code == ErrorCode::kCorrupt || code == ErrorCode::kIo;
 }
 bool BadReplica(ErrorCode code) { return SaidToBeBad(code) || code == ErrorCode::kChecksumMismatch; }
 
-// Up to the first block that does not match its checksum, and `expected` if there are any. Blocks that were never
-// written become zeros.
+// Returns the number of bytes in `reply` before the first block that fails its checksum, or whose checksum differs from
+// `expected` (unless that is empty). Zeroes the blocks that were never written.
 Result<uint32_t> CountGoodBytes(Reply& reply, uint32_t length, std::span<const uint64_t> expected) {
   pb::ReadChunkResponse response;
   TRY(ParseReply(reply, response));
@@ -72,7 +74,7 @@ Result<uint32_t> CountGoodBytes(Reply& reply, uint32_t length, std::span<const u
 
 }  // namespace
 
-// The pieces of one read that are under way.
+// Collects the results of the parallel requests into which one read was split.
 struct Reader::Pieces {
   explicit Pieces(EventLoop& loop) : done(loop) {}
   std::vector<Result<Payload>> results;
@@ -95,7 +97,7 @@ Task<Result<Payload>> Reader::Read(StatePtr state, uint64_t offset, size_t lengt
   for (uint64_t at = offset; at < end;) {
     uint64_t index = at / kChunkSize;
     auto begin = static_cast<uint32_t>(at % kChunkSize);
-    // A piece with its whole blocks is at most kMaxIo.
+    // Limit each request so that, rounded out to whole blocks, it is at most kMaxIo.
     uint64_t stop = std::min<uint64_t>({end - index * kChunkSize, kChunkSize, uint64_t{RoundDown(begin)} + kMaxIo});
     if (cache_) stop = std::min<uint64_t>(stop, (begin / kMaxIo + 1) * kMaxIo);
     ranges.push_back({index, begin, static_cast<uint32_t>(stop)});
@@ -135,10 +137,12 @@ Task<void> Reader::ReadOneOf(StatePtr state, uint64_t index, uint32_t begin, uin
 
 Task<Result<Payload>> Reader::ReadPiece(StatePtr state, uint64_t index, uint32_t begin, uint32_t end) {
   Payload payload;
-  // What was given up behind the end of the file is none of it, and would be taken for this client's (EndOfData).
+  // An abandoned write of this client may have left bytes beyond the end of the file, which EndOfData would take for
+  // valid data. So commit first, which reports them to the metaserver.
   if (state->uncommitted.IsTorn(index)) co_await writer_.Commit(state);
   if (ChunkWriterPtr local = state->writers.Find(index); local && !local->IsIdle()) {
-    // Bytes that are still on their way: straight from the gathered ones, or when they have arrived.
+    // The chunk has pending writes. Serve the read from the write buffer if that covers it, and otherwise wait for any
+    // overlapping writes to reach the replicas.
     Buffer copy = Buffer::Allocate(end - begin);
     if (local->gather.ReadIfCovered(begin, end, copy.mutable_data())) {
       payload.push_back(std::move(copy));
@@ -171,9 +175,10 @@ Task<Result<Payload>> Reader::ReadPiece(StatePtr state, uint64_t index, uint32_t
     }
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
     const ErrorCode code = bytes.error().code;
+    // kAccessDenied gets one retry with a fresh location, as the cached one may date from before the file was opened.
     const bool final = (location->coded && !location->coded->stripe) ||
                        (code == ErrorCode::kCorrupt && round + 1 >= kCorruptRounds) ||
-                       (code == ErrorCode::kAccessDenied && round > 0);  // the place was known from before an open
+                       (code == ErrorCode::kAccessDenied && round > 0);
     if (final || Core::Now() >= deadline) co_return Fail(std::move(bytes).error());
     if (round > 0) {
       co_await core_.loop.Sleep(pause);
@@ -215,8 +220,9 @@ Reader::Awaited Reader::AwaitedFrom(const std::string& address) const {
   return all;
 }
 
-// Moves the first local replica that is not busy to the front, if some replica is remote. Untried servers don't count
-// as remote: they may be local too, and would then never get their share.
+// Moves the first local replica that is not busy to the front of `order`, provided that some replica is known to be
+// remote. A server that was never contacted doesn't count as remote: it may be local too, and would then never get its
+// share of reads.
 void Reader::PreferLocal(const Location& location, std::vector<size_t>* order) const {
   const auto is_local = [&](size_t i) { return core_.servers.IsLocal(location.replicas[i].address); };
   const auto is_remote = [&](size_t i) { return core_.servers.IsRemote(location.replicas[i].address); };
@@ -229,14 +235,16 @@ void Reader::PreferLocal(const Location& location, std::vector<size_t>* order) c
 std::vector<size_t> Reader::Order(const Location& location, uint32_t begin, bool is_small) const {
   size_t n = location.replicas.size();
   std::vector<size_t> order;
-  // Neighbouring MiBs of a chunk come from one server, different chunks and clients spread.
+  // Start at the same replica for 16 consecutive MiB of a chunk, but spread different chunks and clients over the
+  // replicas.
   size_t start = n ? (location.chunk.value * 7 + core_.rotation + begin / (16u << 20)) % n : 0;
   for (int pass = 0; pass < 2; ++pass) {
     for (size_t i = 0; i < n; ++i) {
       const bool second = IsSecondChoice(location.chunk, location.replicas[(start + i) % n]);
       if (second == (pass == 1)) order.push_back((start + i) % n);
     }
-    // A small file comes from whom this client awaits least, as its other files keep the links unevenly busy.
+    // Read a small file from the server with the fewest bytes outstanding, because reads of other files load the
+    // servers unevenly.
     if (pass == 0 && is_small && !awaited_.empty())
       std::ranges::stable_sort(order, {}, [&](size_t i) { return AwaitedFrom(location.replicas[i].address).bytes; });
     if (pass == 0) PreferLocal(location, &order);
@@ -267,7 +275,8 @@ Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr
       StartTurn(race, order[started]);
       continue;
     }
-    // A last replica that trickles is never late, and only a new location can overtake it.
+    // If the last replica delivers bytes very slowly, it never counts as `late`, and there is no other replica to ask.
+    // So in that case too, give up if the cached location seems outdated, and let the caller fetch a new one.
     const bool trickles = started == order.size() && Core::Now() - began >= SlowReads::kTrialAfter;
     if (race->running == 0 || (cached && (late || trickles) && race->LocationSeemsOld())) break;
     const Duration next = started < order.size() ? core_.options.hedge_after - idle : core_.options.hedge_after;
@@ -286,7 +295,7 @@ Task<Result<Buffer>> Reader::RunRace(StatePtr state, uint64_t index, LocationPtr
   co_return halves;
 }
 
-// Whether to ask elsewhere although bytes of the first answer are coming.
+// Returns whether to ask a second replica because the first one's reply is slow, although its bytes keep arriving.
 bool Reader::ShallOvertake(Race& race, SteadyTime began) {
   if (race.turns.size() != 1 || Core::Now() - began < SlowReads::kTrialAfter) return false;
   if (core_.servers.Avoided(race.place(race.turns.front()->which).address)) return true;
@@ -297,7 +306,8 @@ bool Reader::ShallOvertake(Race& race, SteadyTime began) {
 
 void Reader::EndTrial(const Race& race) {
   if (race.trial_began == SteadyTime{} || !race.won || race.turns.front()->over) return;
-  if (Core::Now() - race.trial_began >= SlowReads::kTrialAfter) return;  // the others are slow, too
+  // The second replica was slow too, so don't blame the first.
+  if (Core::Now() - race.trial_began >= SlowReads::kTrialAfter) return;
   slow_reads_.TrialWon();
   core_.servers.Avoid(race.place(race.turns.front()->which).address, SlowReads::kResultLasts);
 }
@@ -312,7 +322,8 @@ std::unique_ptr<EventLoop::Timer> Reader::WakeAfter(const std::shared_ptr<Race>&
   return core_.loop.RunAfter(std::max<Duration>(delay, 1ms), [race] { race->changed.WakeAll(); });
 }
 
-// How long nothing has come for the turn that is best off; those for which that is too long are over.
+// Abandons the attempts of this read that have received nothing for options.read_try. Returns the shortest time for
+// which any of the running attempts has received nothing.
 Duration Reader::GiveUpIdle(Race& race) {
   const auto now = Core::Now();
   Duration least = Duration::max();
@@ -337,7 +348,8 @@ Duration Reader::GiveUpIdle(Race& race) {
   return least;
 }
 
-// Each replica may be damaged at another place: every block comes from one that has it good.
+// Reads the two halves of a range separately. The replicas may be damaged in different places, so each half, and in the
+// end each block, can come from a replica that has it intact.
 Task<Result<Buffer>> Reader::ReadHalves(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
                                         uint32_t length) {
   uint32_t first = RoundUp(length / 2);
@@ -351,7 +363,8 @@ Task<Result<Buffer>> Reader::ReadHalves(StatePtr state, uint64_t index, Location
   co_return both;
 }
 
-// The error of a race that nobody won: kCorrupt only when every replica has answered, and none is any good.
+// Returns the error for a read that no replica could serve. It is kCorrupt only if each replica that was tried has
+// turned out to be missing or damaged.
 Error Reader::WhyLost(const Race& race) {
   std::string chunk = "chunk " + std::to_string(race.location->chunk.value);
   if (race.failures.empty()) return {ErrorCode::kUnavailable, chunk + " has no live replica"};
@@ -411,7 +424,9 @@ Task<void> Reader::TryOne(std::shared_ptr<Race> race, std::shared_ptr<Turn> turn
   }
   const bool given_up = std::exchange(turn->over, true);
   if (!given_up) --race->running;
-  if (race->abandoned || (given_up && !bytes)) co_return;  // a late answer is as good as another
+  // An attempt that was given up can still deliver the data. Only its failure is ignored, as that has been counted
+  // already.
+  if (race->abandoned || (given_up && !bytes)) co_return;
   if (bytes) {
     race->won = true;
     race->bytes = std::move(*bytes);
@@ -456,7 +471,8 @@ Task<Result<Buffer>> Reader::Check(Race* race, size_t which, Reply reply, std::s
   co_return Fail(ErrorCode::kChecksumMismatch, "the block at " + std::to_string(at) + " does not match its checksum");
 }
 
-// The server reads its copy again, and reports it if it is bad.
+// Asks the chunkserver to check its own copy of blocks that arrived with wrong checksums. If the copy is bad, the
+// chunkserver reports it to the metaserver.
 Task<void> Reader::Verify(std::shared_ptr<Connection> connection, LocationPtr location, const ReplicaPlace* place,
                           uint32_t offset, uint32_t length) {
   pb::VerifyChunkRequest request;
@@ -558,7 +574,8 @@ Task<Result<std::vector<uint64_t>>> Reader::ReadTable(StatePtr state, uint64_t i
       if (table.error().code != ErrorCode::kUnavailable) last = table.error();
     }
     Result<LocationPtr> again = co_await locator_.Refetch(state, index);
-    if (again && !(*again)->chunk && await_servers) co_return std::vector<uint64_t>();  // a hole by now
+    // The chunk has been replaced by a hole.
+    if (again && !(*again)->chunk && await_servers) co_return std::vector<uint64_t>();
     if (!again || !(*again)->chunk) break;
     location = *again;
   }

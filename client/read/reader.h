@@ -1,4 +1,4 @@
-// Reader: bytes of files from the replicas or parts of their chunks.
+// Reader: reads file data from the chunkservers, from replicas or from erasure-coded parts.
 #pragma once
 
 #include <map>
@@ -13,46 +13,51 @@
 
 namespace shoal::client {
 
-// What a Reader asks before the chunkservers. Lives on the engine's loop.
+// The interface of a cache that the Reader consults before the chunkservers. Used on the engine's event loop.
 class ReadCache {
  public:
   virtual ~ReadCache() = default;
-  // Then a read at this offset may need no location.
+  // Returns whether the cache has the checksums for the data at `offset`. If so, a read there may not need the chunk's
+  // location.
   virtual bool HasChecksums(const InodeState& state, uint64_t offset) const = 0;
-  // As Reader::ReadPiece, within the file, and not across a multiple of kMaxIo.
+  // Reads [begin, end) of chunk `index` like Reader::ReadPiece, but through the cache. The range must lie within the
+  // file, and must not cross a multiple of kMaxIo.
   virtual Task<Result<Payload>> Read(StatePtr state, uint64_t index, uint32_t begin, uint32_t end) = 0;
 };
 
-// Reads ranges: in parallel over chunks and MiBs, each piece from one replica, from another too when nothing has come
-// for options.hedge_after, from the next at once when one fails. A replica is given up when nothing has come for
-// options.read_try; while bytes come on its connection, and not more than were asked for before, it is not. Every block
-// is checked against the checksum that came with it; where no replica has all of a piece right, its halves are read,
-// down to single blocks. A hole is only what the metadata or the checksum table says is one.
+// Reads byte ranges of files. A range is split into pieces of at most 1 MiB within one chunk, which are fetched in
+// parallel. Each piece is requested from one replica, preferably a local one unless this client already keeps its
+// server busy. The next replica is asked when one fails, or has sent nothing for options.hedge_after. An attempt is
+// abandoned after options.read_try without progress, where the bytes of earlier replies on the same connection count as
+// progress.
 //
-// A replica on this machine is asked first, unless this client already keeps its server busy.
+// Every block is verified against the checksum that came with it. If no replica has a whole piece intact, the piece is
+// halved, down to single blocks. Zeros are returned for a hole only if the metadata or the checksum table shows one.
 //
-// A piece of a coded chunk comes from its part likewise. A StripeReader takes the place of the other replicas.
+// A piece of an erasure-coded chunk is read from the part that holds it, or else decoded from other parts by a
+// StripeReader.
 //
-// Owner: EngineImpl; lives on its loop. Errors: kTimeout when no replica gave the bytes for options.timeout, kCorrupt
-// when all have answered and none had right bytes, kNotSupported for a code of a later version.
+// Owned by EngineImpl, and used on its event loop. Errors include kTimeout or kUnavailable if no replica returned the
+// bytes within options.timeout, kCorrupt if all replicas answered and none had good data, and kNotSupported for an
+// erasure code from a later release.
 class Reader {
  public:
   Reader(Core& core, Locator& locator, Writer& writer) : core_(core), locator_(locator), writer_(writer) {}
 
-  // It outlives the reads.
+  // Makes Read go through `cache`, which must outlive all reads.
   void UseCache(ReadCache* cache) { cache_ = cache; }
 
-  // Fewer bytes than asked for only at the end of the file.
+  // Reads `length` bytes at `offset`. Returns fewer only at the end of the file.
   Task<Result<Payload>> Read(StatePtr state, uint64_t offset, size_t length);
-  // [begin, end) of a chunk, whatever the size of the file says; at most kMaxIo with its whole blocks. Never from the
-  // cache.
+  // Reads [begin, end) of chunk `index`, bypassing the cache. Returns the full length even beyond the end of the file.
+  // The range, rounded out to whole blocks, must not exceed kMaxIo.
   Task<Result<Payload>> ReadPiece(StatePtr state, uint64_t index, uint32_t begin, uint32_t end);
-  // The checksums of all blocks of a chunk (0: a hole), from any replica or from the parts. It waits for a recovery,
-  // and with `await_servers` also for servers that are down, as a read does.
+  // Returns the checksums of all blocks of a chunk, where 0 marks a hole. Waits while the chunk needs a recovery. With
+  // `await_servers`, also waits for servers that are down, as a read does.
   Task<Result<std::vector<uint64_t>>> ReadTable(StatePtr state, uint64_t index, LocationPtr location,
                                                 bool await_servers = false);
-  // The checksums of these blocks, or of all: older servers and coded chunks have only whole tables. It waits for no
-  // recovery and no absent server.
+  // Returns the checksums of `count` blocks starting at `first`. Older servers and erasure-coded chunks yield the whole
+  // table instead. Unlike ReadTable, does not wait for a recovery or for servers that are down.
   Task<Result<std::vector<uint64_t>>> TryTable(StatePtr state, uint64_t index, uint32_t first, uint32_t count);
 
  private:
@@ -60,14 +65,15 @@ class Reader {
   struct Turn;
   struct Pieces;
   class Parts;
-  // What this client has asked for and not yet received.
+  // The reads that this client has sent to a chunkserver and that are not answered yet.
   struct Awaited {
     uint64_t bytes = 0;
-    uint64_t load = 0;  // like `bytes`, but a small read counts for more
+    uint64_t load = 0;  // like `bytes`, but each small read counts as 2 MiB, because it costs a seek
   };
   Task<Result<Payload>> ReadAnywhere(StatePtr state, uint64_t index, uint32_t begin, uint32_t end);
   Task<void> ReadOneOf(StatePtr state, uint64_t index, uint32_t begin, uint32_t end, Pieces* pieces, size_t which);
-  // `cached`: the location may be outdated. If a replica says so, one that is late is not awaited.
+  // Reads from the chunk's replicas. `cached` says that `location` may be outdated. If a replica's error then suggests
+  // so, the call fails instead of waiting for a slow replica, so that the caller can refetch the location.
   Task<Result<Payload>> ReadReplicated(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
                                        uint32_t end, bool cached);
   Task<Result<Buffer>> RunRace(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin, uint32_t length,
@@ -81,7 +87,7 @@ class Reader {
   Duration GiveUpIdle(Race& race);
   bool ShallOvertake(Race& race, SteadyTime began);
   void EndTrial(const Race& race);
-  // For both, `place` is in `location`.
+  // In AskForTable and Verify, `place` must point into `location`, which keeps it alive.
   Task<Result<std::vector<uint64_t>>> AskForTable(uint32_t user, LocationPtr location, const ReplicaPlace* place,
                                                   uint32_t first = 0, uint32_t count = 0);
   Task<void> Verify(std::shared_ptr<Connection> connection, LocationPtr location, const ReplicaPlace* place,
@@ -96,7 +102,7 @@ class Reader {
   static Error WhyLost(const Race& race);
   Task<Result<Buffer>> Check(Race* race, size_t which, Reply reply, std::shared_ptr<Connection> connection);
 
-  // reader_coded.cc
+  // ---- reading erasure-coded chunks; defined in reader_coded.cc ----
   Task<Result<Payload>> ReadCoded(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin, uint32_t end);
   Task<Result<Buffer>> ReadPart(StatePtr state, uint64_t index, LocationPtr location, PartRange range);
   bool ShallDecode(const Race& race, const ReplicaPlace& place, Duration idle);
@@ -107,11 +113,11 @@ class Reader {
   Core& core_;
   Locator& locator_;
   Writer& writer_;
-  ReadCache* cache_ = nullptr;  // null: none
+  ReadCache* cache_ = nullptr;  // null if there is no cache
   std::unordered_map<const Connection*, Awaited> awaited_;
-  // Replicas that gave wrong bytes or none, until when they are nobody's first choice.
+  // Replicas that were missing or returned bad data, and the time until which reads try them last.
   std::map<std::pair<ChunkId, InstanceId>, SteadyTime> bad_until_;
-  std::unordered_map<ChunkId, SteadyTime> reported_;  // when a chunk was last reported for a read
+  std::unordered_map<ChunkId, SteadyTime> reported_;  // when a bad replica of each chunk was last reported
   TableCache tables_{core_.loop};
   HedgeBudget hedges_;
   SlowReads slow_reads_;

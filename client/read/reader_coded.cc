@@ -81,7 +81,8 @@ StripeReader Reader::StripeReaderFor(StatePtr state, uint64_t index, const Locat
            .slot = tables_.SlotFor(location->chunk, stripe)}};
 }
 
-// Reads bytes [begin, end) of an erasure-coded chunk. Returns fewer bytes if the rest of the range is all holes.
+// Reads bytes [begin, end) of an erasure-coded chunk. Returns fewer bytes if the range extends past the chunk's last
+// block with data.
 Task<Result<Payload>> Reader::ReadCoded(StatePtr state, uint64_t index, LocationPtr location, uint32_t begin,
                                         uint32_t end) {
   CO_TRY_ASSIGN(const Stripe stripe, location->coded->stripe);

@@ -6,8 +6,8 @@
 namespace shoal::client {
 
 // Decides when a slow read is also sent to a second server, as a trial. The trial shows whose link is slow. If it
-// overtakes the first request, the first server is slow, and is avoided. Otherwise this client's own link is slow, and
-// more requests would only add load, so there is no further trial for kResultLasts.
+// overtakes the first request within kTrialAfter, the first server is slow, and is avoided. Otherwise this client's own
+// link is taken to be slow, and more requests would only add load, so there is no further trial for kResultLasts.
 class SlowReads {
  public:
   static constexpr Duration kTrialAfter = 750ms;

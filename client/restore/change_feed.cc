@@ -29,7 +29,8 @@ using api_internal::ToFsStatus;
 
 namespace {
 
-constexpr Duration kOneFeedWait = 500ms;  // the longest wait of one request, since longer calls are logged as slow
+// The longest wait of one request. It stays below Engine::kSlowCall, so that the request is not logged as slow.
+constexpr Duration kOneFeedWait = 500ms;
 
 // A directory with a change feed, and the followed path relative to that directory.
 struct FoundFeed {

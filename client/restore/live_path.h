@@ -23,6 +23,7 @@ struct LivePath {
 
 // Resolves as much of `path` as exists. A final symbolic link is followed only if the path ends with a slash.
 Task<Result<LivePath>> WalkAsFarAsLive(Shared& shared, std::string path);
+// Returns the inode of the directory at `path`, which must exist. Follows a final symbolic link.
 Task<Result<InodeId>> WalkToLiveDirectory(Shared& shared, std::string path);
 
 }  // namespace shoal::api_internal

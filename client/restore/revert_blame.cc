@@ -223,7 +223,7 @@ bool UndoJudge::IsSplit(const Unit& unit) const {
 
 void UndoJudge::KeepUnitsWhole() {
   std::vector<Unit> units = FindUnits();
-  // repeat: through a hard link or rename, keeping one repository or database unreverted may affect another.
+  // Repeat: through a hard link or rename, keeping one repository or database unreverted may affect another.
   for (bool again = true; std::exchange(again, false);) {
     for (Unit& unit : units) {
       if (!IsSplit(unit)) continue;

@@ -203,8 +203,8 @@ Task<Status> DifferenceFinder::Compare(TreePlan::Directory& directory) {
   co_return Status{};
 }
 
-// Returns whether reports omit `name`: it lies above the restored tree, or in a directory that is itself made or
-// removed.
+// Returns whether reports omit a change of `name`: it lies above the restored tree, or in a directory that is itself
+// made or removed.
 bool IsImplied(const TreePlan& plan, const TreePlan::Name& name) {
   if (name.above_top) return true;
   const TreePlan::Directory& parent = plan.directories[name.directory];

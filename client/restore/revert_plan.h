@@ -1,8 +1,8 @@
 // Plans the changes that Restore and Undo will make. `from` is the state in the snapshot. `to` is the state to be
 // reverted: the live tree, or a snapshot that was just taken of it.
 //
-// The tasks run on the client's event loop, and their arguments must outlive them. They fail with the engine's errors
-// or with kCancelled.
+// The tasks run on the client's event loop, and their arguments must outlive them. Their errors include the engine's,
+// kCancelled, and kBusy if the tree changes meanwhile.
 #pragma once
 
 #include "client/changes/tree_plan.h"
@@ -30,8 +30,8 @@ Task<Status> PlanFiles(Shared& shared, const Work& work, TreePlan& plan);
 // returns false. May be called on any thread.
 bool ReportPlan(const TreePlan& plan, const std::function<bool(const Change&)>& each);
 
-// Carries out the plan by cloning the snapshot's files, and then syncs. The plan must have been made by comparing two
-// snapshots, not a snapshot and the live tree.
+// Carries out the plan by cloning the snapshot's files. Then syncs, unless the work has failed with kTimeout. The plan
+// must have been made by comparing two snapshots, not a snapshot and the live tree.
 Task<Status> ApplyRevertPlan(Shared& shared, TreeWork& work, TreePlan& plan);
 
 }  // namespace shoal::api_internal

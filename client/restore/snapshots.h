@@ -8,9 +8,10 @@
 
 namespace shoal::api_internal {
 
-// Returns the snapshots that contain `directory`, oldest first. A non-empty `name` selects only the snapshot of that
-// name. If `names_only` is set and the caller owns the directory now, the result also includes, without attributes, the
-// snapshots in which the caller had no access to it.
+// Returns the snapshots that contain `directory` and in which the caller had access to it, oldest first. Of two with
+// one name, it returns the one taken of the nearer ancestor. A non-empty `name` selects only the snapshot of that name.
+// If `names_only` is set and the caller owns the directory now, the result also includes, without attributes, the
+// snapshots in which the caller had no access.
 Task<Result<std::vector<pb::SnapshotInfo>>> SnapshotsOver(Shared& shared, InodeId directory, std::string name = {},
                                                           bool names_only = false);
 // Takes a snapshot of `directory`. If `name` is empty, the metaserver chooses a name. `timeout` limits the metaserver's

@@ -67,7 +67,7 @@ class Removals {
   std::set<Removal> by_writers_;
   std::unordered_map<uint64_t, const TrashedName*> of_directories_;
   std::set<uint64_t> wipers_;  // processes that removed a repository, or the directory to be undeleted
-  // Processes that removed a file that was neither their own nor named like a temporary one.
+  // Processes that removed a file that was neither a short-lived one of their own nor named like a temporary one.
   std::set<uint64_t> suspects_;
 };
 

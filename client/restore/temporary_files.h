@@ -13,7 +13,8 @@ namespace shoal::api_internal {
 // Sets `temporary` on the entries of `trash` that were a program's temporary files, or are outdated database journals.
 void MarkTemporary(std::vector<TrashedName>& trash, const UndeleteOptions& options);
 
-// Returns whether `path` leads through a .git, .hg or .svn directory, which holds state such as an unfinished merge.
+// Returns whether `path` leads through a directory whose name ends in .git, .hg or .svn. Such a directory holds state
+// such as an unfinished merge.
 bool IsInRepository(std::string_view path);
 
 // Returns `path` up to its first directory whose name ends in .git, .hg or .svn, including the "/" after it. Returns an

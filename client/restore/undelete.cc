@@ -272,7 +272,8 @@ Task<void> Undeletion::RestoreTime(const UndeleteStep& step) {
   if (--directory.missing > 0) co_return;
   client::AttrChange change;
   change.mtime_ns = directory.earliest->was.directory_mtime_ns();
-  (void)co_await shared_.engine->SetAttr(shared_.cred, step.directory, change);  // fails unless the caller owns it
+  // Best effort: it needs the owner's rights.
+  (void)co_await shared_.engine->SetAttr(shared_.cred, step.directory, change);
 }
 
 // Returns the step's path relative to the requested path, for error messages. The names of live directories in between

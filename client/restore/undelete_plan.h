@@ -44,12 +44,14 @@ class UndeletePlan {
  public:
   UndeletePlan(const std::vector<TrashedName>& trash, const UndeleteOptions& options);
 
-  // Returns the entry that was last removed at the requested path, or null if there is none.
+  // Returns the entry that was last removed at the requested path within the undelete's time limits. If there is none,
+  // returns a directory that was removed there later, or null.
   const TrashedName* LastAtPath(bool only_directories) const;
   // Returns the trash entry of the directory from which `trashed` was removed, or null if there is none.
   const TrashedName* DirectoryOf(const TrashedName& trashed) const;
 
-  // Adds steps that restore the names removed from `directory` into the directory `into`.
+  // Adds steps that restore the names removed from `directory` into the directory `into`. Skips files that were
+  // replaced rather than removed.
   void AddNamesOf(InodeId directory, InodeId into, size_t parent = UndeleteStep::kLive);
   // Adds steps for the names that were removed from directories that still exist, at or below the requested path.
   void AddNamesOfLiveDirectories();
@@ -61,7 +63,7 @@ class UndeletePlan {
   // them, or because they were removed before the series.
   std::vector<size_t> Choose(UndeleteResult& left) const;
 
-  // Returns the number of temporary files that Choose leaves out.
+  // Returns the number of temporary files that Choose leaves out from the period that it restores.
   uint64_t CountTemporary() const;
 
   std::vector<UndeleteStep> steps;

@@ -128,7 +128,8 @@ func (o *options) addDomains(list string) error {
 	return nil
 }
 
-// fillIn sets each flag that is not set yet from its SHOAL_S3_* variable, which it reads with lookUp.
+// fillIn sets the flags that are not set yet from their SHOAL_S3_* variables, which it reads with lookUp. It skips
+// --version and the flags for accounts, and both --root and --dir if either is set.
 func fillIn(flags *flag.FlagSet, lookUp func(string) string) (err error) {
 	skip := map[string]bool{"version": true, "admin": true, "owner": true, "json": true}
 	flags.Visit(func(given *flag.Flag) { skip[given.Name] = true })

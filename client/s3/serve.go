@@ -20,7 +20,7 @@ import (
 )
 
 // serve runs the gateway. It returns on a fatal error, or once ctx is cancelled and the requests under way have
-// drained.
+// finished or run out of time.
 func serve(ctx context.Context, o *options) error {
 	hangUp := make(chan os.Signal, 1)
 	signal.Notify(hangUp, unix.SIGHUP)

@@ -8,9 +8,9 @@
 namespace shoal::client {
 
 // Estimates the metaserver's clock, for the file times that the client sets itself, in writes and asynchronous
-// operations. The metaserver's replies carry the time at which they were sent, so the estimate lags by the transit time
-// of the fastest reply, and does not run ahead. Timestamps therefore keep causal order between this client and the
-// metaserver. Used on the engine's event loop.
+// operations. Replies to OPEN_SESSION and KEEP_ALIVE carry the metaserver's time, so the estimate lags by the transit
+// time of the fastest reply, and normally does not run ahead. Timestamps therefore keep causal order between this
+// client and the metaserver. Used on the engine's event loop.
 class ClusterClock {
  public:
   // Sets whether At returns this machine's wall clock instead of the estimate.
@@ -22,7 +22,7 @@ class ClusterClock {
   // the estimate, or a second or more ahead of it.
   void HearStamp(int64_t given_ns, BootTime here);
   // Returns the metaserver's estimated time at local time `here`, in nanoseconds since 1970. Returns this machine's
-  // wall clock if the metaserver has not reported its time yet.
+  // wall clock after UseOwn(true), or if the metaserver has not reported its time yet.
   int64_t At(BootTime here);
 
  private:

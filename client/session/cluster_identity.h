@@ -46,14 +46,14 @@ class ClusterIdentity {
   }
   bool adopted() const { return incarnation_.has_value(); }
 
-  // Sets the cluster's UUID for a client that opens no session, and learns the UUID from its connection.
+  // Sets the cluster's UUID as learned from a new connection. A client that opens no session has no other source.
   void set_uuid(std::string uuid) { uuid_ = std::move(uuid); }
   const std::string& uuid() const { return uuid_; }
 
  private:
   std::string uuid_;
   int64_t created_ns_ = 0;               // when the file system was created; 0 if unknown
-  std::optional<uint32_t> incarnation_;  // how often the metadata was restored; unset before the first session
+  std::optional<uint32_t> incarnation_;  // rises with each restore; unset before the first session
 };
 
 }  // namespace shoal::client

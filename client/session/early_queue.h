@@ -12,8 +12,8 @@
 namespace shoal::client {
 
 // Tracks the unanswered asynchronous requests, whose success has already been reported to the application. They are
-// numbered from 1 in the order of their creation. Each request to the metaserver names the last one that must be
-// executed before it (Caller.after). An epoch identifies a session, as in RequestSlots. Owner: RequestSender.
+// numbered in the order of their creation, never with 0. A later request to the metaserver names the last one that must
+// be executed before it (Caller.after). An epoch identifies a session, as in RequestSlots. Owner: RequestSender.
 class EarlyQueue {
  public:
   // Adds a request, and returns its number.

@@ -8,7 +8,7 @@
 
 namespace shoal::client {
 namespace {
-constexpr size_t kHandInBytes = 1 << 20;  // size limit of one HAND_IN message
+constexpr size_t kHandInBytes = 1 << 20;  // approximate size limit of one HAND_IN message
 }  // namespace
 
 Task<Status> HandIn(std::shared_ptr<Connection> connection, const pb::OpenSessionResponse* opened, Unsynced* unsynced) {

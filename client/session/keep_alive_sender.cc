@@ -7,7 +7,8 @@
 
 namespace shoal::client {
 namespace {
-constexpr Duration kUnsyncedPause = 1s;  // between KEEP_ALIVEs while changes are not yet durable
+// The longest pause between KEEP_ALIVEs while changes are not yet durable, or closed files are still to be reported.
+constexpr Duration kUnsyncedPause = 1s;
 constexpr Duration kReplayPause = 100ms;
 }  // namespace
 

@@ -23,24 +23,27 @@ class SessionListener {
   // Reports that the metaserver did not restore some of the client's file locks (response.lost_locks). Called before
   // Resumed.
   virtual void LocksLost(const pb::OpenSessionResponse& response) = 0;
-  // Reports that the session continues on a new connection, before any other request is sent on it.
+  // Reports that the session continues on a new connection. Called after any replay of lost changes, and before
+  // ordinary requests are sent on the connection.
   virtual void Resumed() = 0;
 
   // ---- leases ----
-  // Reports that the client's leases are void, because the session was replaced or others may have changed the cached
-  // inodes. If `certain` is false, the metaserver is merely silent, and may still consider the leases held.
+  // Reports that the client must stop relying on its leases, for example because the session was replaced or others may
+  // have changed the cached inodes. If `certain` is false, as when the metaserver is merely silent, the metaserver may
+  // still consider the leases held.
   virtual void LeasesLost(bool certain) = 0;
   // Reports that a power cut of the metaserver may have lost acknowledged changes to names and to `inodes`. Called
   // after LeasesLost.
   virtual void ChangesLost(const std::set<InodeId>& inodes) = 0;
   // Lets the listener correct what `request` says about the client's leases. Called before sending or resending a
-  // request if the leases may have been lost since it was made.
+  // request if it is asynchronous, or if the leases were lost since it was made.
   virtual void AmendOutdated(pb::Method method, google::protobuf::MessageLite& request) = 0;
 
   // ---- requests of the metaserver, which the listener answers ----
   // Handles RECALL_LEASES, by which the metaserver takes leases back.
   virtual void HearRecall(Request request) = 0;
-  // Handles SET_MODE, by which the metaserver says whether the file system is writable.
+  // Handles SET_MODE, by which the metaserver says whether the file system is writable, and reports changes in free
+  // space and in the features in use.
   virtual void HearMode(Request request) = 0;
   // Handle PAUSE_WRITES, which holds back writes for a snapshot, and RECALL_CREDIT, which takes back the client's share
   // of a quota.
@@ -51,11 +54,11 @@ class SessionListener {
   // FillKeepAlive adds the listener's fields to each KEEP_ALIVE request. HearKeepAlive receives each response.
   virtual void FillKeepAlive(pb::KeepAliveRequest& request) = 0;
   virtual void HearKeepAlive(const pb::KeepAliveResponse& response) = 0;
-  // Returns true if this client neither has the inode open nor is opening it.
+  // Returns true if this client keeps no state for the inode, and so neither has it open nor is opening it.
   virtual bool IsClosed(InodeId inode) const = 0;
 
   // Called when the metaserver has denied a request with the credentials `refused`. Returns the calling process's
-  // current credentials, or null if they have not changed.
+  // current credentials, or null if no change of them is known.
   virtual std::shared_ptr<const Cred> RenewCredentials(const Cred& refused) = 0;
 
  protected:

@@ -31,14 +31,15 @@ class Liveness {
   bool IsSilent(BootTime now) const {
     return now - heard_ > std::min(UsualTrust(timeout_), brief_trust_ ? kBriefTrust : Duration::max());
   }
-  // Returns whether the metaserver answered recently enough for the client to rely on its leases on directory entries.
-  // The metaserver waits only kNamesTerm for a silent client to return such a lease.
+  // Returns whether the metaserver answered recently enough for the client to create and remove names asynchronously,
+  // under an exclusive lease on their directory. A silent holder of such a lease keeps other clients from reading the
+  // names only for kNamesTerm.
   bool IsRecent(BootTime now) const { return now - heard_ < kNamesTerm / 2; }
   // Returns whether the round trip to the metaserver takes at least 2 ms, which is longer than a program usually
   // computes between two file system calls.
   bool IsFar() const { return trip_.shortest() >= kFar; }
   // Returns whether the round trip to the metaserver takes under 400 us, which is less time than a program needs to
-  // read a few small cached files.
+  // read a few small cached files. Also returns true until the round trip has been measured.
   bool IsNear() const { return trip_.shortest() < kNear; }
 
   // Returns the longest pause between two KEEP_ALIVE requests.
@@ -58,8 +59,8 @@ class Liveness {
   BootTime heard_{};
   Duration timeout_ = kSessionTimeout;
   Duration brief_pause_ = kBriefPause;
-  // Whether caches are trusted for only kBriefTrust after the metaserver's last reply. Set once the cluster has had
-  // standby metaservers, and never cleared, since the metaserver relies on it.
+  // Whether caches are trusted for only kBriefTrust after the last answered request was sent. Set once the cluster has
+  // had standby metaservers, and never cleared, since the metaserver relies on it.
   bool brief_trust_ = false;
   RoundTrip trip_;
 };

@@ -43,7 +43,8 @@ class MetaLink {
 
   // Sets the longest random delay before a reconnect, which the metaserver chooses (OpenSessionResponse.jitter_ms).
   void SetJitter(Duration jitter);
-  // Notes a reply that only the primary metaserver can give, which postpones the next check of who the primary is.
+  // Notes a reply that only the primary metaserver can give. In a cluster with many clients, that postpones the next
+  // check of who the primary is.
   void Confirmed() { metaservers_.Confirmed(); }
   Duration queue_time() const { return metaservers_.queue_time(); }
 
@@ -80,7 +81,7 @@ class MetaLink {
 
   // ---- leases ----
   // Counts a loss of all leases, and reports it to SessionListener::LeasesLost. If `certain` is false, the metaserver
-  // is merely silent.
+  // may still consider the leases held.
   void LoseLeases(bool certain = true);
   uint64_t losses() const { return losses_; }
 

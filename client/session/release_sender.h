@@ -22,8 +22,9 @@ class ReleaseSender {
   // Queues a notice that the file is no longer open for writing. If the notice is lost, the metaserver learns that from
   // the file's last close.
   void EndedWriting(InodeId inode);
-  // Called when the file is opened for writing again. Sends a queued EndedWriting notice now. If it arrived after the
-  // client's next permission to write (a grant), the metaserver would conclude that the client has given that up.
+  // Called when the file is opened for writing again. Sends a queued EndedWriting notice now, or drops it if there is
+  // no connection. If it arrived after the client's next permission to write (a grant), the metaserver would conclude
+  // that the client has given that up.
   void BeganWriting(InodeId inode);
   // Records that the metaserver may have counted an open of `inode` twice, so that a KEEP_ALIVE corrects the count
   // later.

@@ -227,8 +227,8 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
                      cause.empty() ? "no answer from the metaserver: " + reply.error().message : cause);
     }
     if (code == ErrorCode::kSessionEnded) link_.EndedOn(*connection, reply.error());
-    // If nothing at all arrived during the attempt, treat the connection as dead. If other replies did arrive, only
-    // this request is delayed, so keep the connection.
+    // If nothing at all arrived during the attempt, treat the connection as dead, unless the request may wait long, as
+    // for a lock. If other replies did arrive, only this request is delayed, so keep the connection.
     if (code == ErrorCode::kTimeout && try_time <= MetaLink::kTryTime && connection->last_received() < began)
       connection->Close(reply.error());
     if (!connection->closed()) {  // the metaserver is reachable, so back off before retrying

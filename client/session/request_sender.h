@@ -14,9 +14,10 @@
 namespace shoal::client {
 
 // How a request to the metaserver is sent.
-// - kRead changes nothing. The number of these in flight is limited.
-// - kMutate changes something. It carries a slot and a sequence number, so it is executed once however often it is
-//   sent.
+// - kRead is for requests that may be executed twice, mostly those that change nothing. The number of these in flight
+//   is limited, except for GET_EXTENTS.
+// - kMutate changes something. It carries a slot and a sequence number, so within a session it is executed once however
+//   often it is sent.
 // - kEarly is a kMutate whose success has already been reported to the application (see MayCallEarly).
 // - kEarlyOpen only tells the metaserver of an open that has already been reported to the application.
 // - kUnderLock is a kMutate that fails with kIo instead of being sent or resent once a file lock has been lost.

@@ -16,10 +16,10 @@ Result<Channel*> Servers::ChannelTo(const std::string& address, size_t lane) {
   if (closed_) return Fail(ErrorCode::kCancelled, "the client is stopping");
   if (address.empty()) return Fail(ErrorCode::kUnavailable, "the chunkserver is down");
   if (links_.IsLeftOut(address)) {
-    links_.NoteLate(address);  // it may be back
+    links_.NoteLate(address);  // check whether the server is back in service
     return Fail(ErrorCode::kUnavailable, "chunkserver " + address + " is left out: see 'shoal health'");
   }
-  auto& channels = servers_[address].channels;  // they stay where they are: entries are never erased
+  auto& channels = servers_[address].channels;  // entries are never erased, so the returned pointer stays valid
   if (!channels.contains(lane)) {
     TRY_ASSIGN(auto parsed, Address::ParseAll(address, kChunkPort));
     Channel& made = channels.try_emplace(lane, loop_, context_, std::move(parsed)).first->second;
@@ -32,7 +32,8 @@ static Task<void> ConnectLane(Channel* channel) { (void)co_await channel->Get(1s
 
 size_t Servers::LaneFor(const std::string& address, ChunkId chunk, size_t bytes) {
   if (bytes < LoopPool::kWorthwhileBytes || !Live(address)) return 0;
-  // Many servers keep the workers busy with one lane each.
+  // With many servers, use fewer connections (lanes) for large requests to each. About kLanesPerWorker connections in
+  // total for each worker thread keep the workers busy.
   constexpr size_t kLanesPerWorker = 3;
   const size_t large = lanes() - 1;
   const size_t each = std::clamp<size_t>(kLanesPerWorker * large / servers_.size(), 1, large);

@@ -100,13 +100,14 @@ Cred Session::CredOf(const pb::Caller& caller) {
 
 bool Session::Renew(ErrorCode refusal, const Cred& cred, CallKind kind, pb::Caller* caller) {
   const bool refused = refusal == ErrorCode::kAccessDenied || refusal == ErrorCode::kNotPermitted;
-  if (!refused || kind == CallKind::kEarly) return false;  // nobody waits for an early one
+  // Don't retry an asynchronous call: its caller has returned, so there are no credentials to read again.
+  if (!refused || kind == CallKind::kEarly) return false;
   const std::shared_ptr<const Cred> now = listener_.RenewCredentials(cred);
   if (now) FillCaller(caller, *now);
   return now != nullptr;
 }
 
-// ---- early calls ----
+// ---- asynchronous calls ----
 
 bool Session::MayCallEarly() const {
   return link_.state() == SessionState::kOpen && terms_.early && requests_.HasRoomForEarly() &&
@@ -124,16 +125,19 @@ InodeId Session::NextInode() {
 
 // ---- opening and resuming ----
 
-// If the session can't be resumed, the second attempt opens a new one.
+// Resumes the session on a new connection, or opens the first one. If the session can't be resumed, a second attempt
+// opens a new one.
 Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
   identity_.set_uuid(context_.cluster());
   if (!options_.open_session) co_return Status{};
   for (int attempt = 0; attempt < 2; ++attempt) {
     pb::OpenSessionRequest request = OpenRequest();
-    const Duration patience = 10s + link_.queue_time() + request.locks_size() * 100us;  // each may have to be looked up
+    // Allow extra time for each lock in the request, which the metaserver may have to look up.
+    const Duration patience = 10s + link_.queue_time() + request.locks_size() * 100us;
     Status ahead = co_await SendListsAhead(connection, &request);
     if (!ahead && ahead.error().code == ErrorCode::kTooLarge && request.shared_size() + request.exclusive_size() > 0) {
-      LoseLeases();  // rather than the session with its locks
+      // The request is too large. Give up the leases to shrink it, rather than lose the session and its locks.
+      LoseLeases();
       request = OpenRequest();
       ahead = co_await SendListsAhead(connection, &request);
     }
@@ -162,7 +166,8 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
     }
     needs_fence_ = false;
     const bool resumed = id() != 0 && response.session() == id() && response.resumed();
-    // An older metaserver, which refuses what is under way in the other slots: that goes on in another session.
+    // An older metaserver may offer fewer request slots than this session has, and would refuse the requests in flight
+    // in the other slots. So abandon the session, and go on in a new one.
     if (resumed && response.slots() < requests_.slots() && response.hand_in_above() == 0) {
       link_.Abandon();
       continue;
@@ -209,7 +214,9 @@ pb::OpenSessionRequest Session::OpenRequest() {
 void Session::HearTerms(const pb::OpenSessionResponse& response, BootTime asked) {
   link_.liveness().Opened(asked, BootNow(), std::chrono::milliseconds(response.timeout_ms()), response.standbys());
   link_.SetJitter(std::chrono::milliseconds(response.jitter_ms()));
-  inodes_.Clear();  // a metaserver that was started again would have to look each of them up
+  // Discard the reserved inode numbers. A restarted metaserver has forgotten the reservation, and would have to look up
+  // each number to see whether it is in use.
+  inodes_.Clear();
   terms_ = {.default_copies = response.default_copies(),
             .max_waits = std::max<size_t>(kFewWaits, response.max_waits()),
             .early = response.early(),
@@ -247,11 +254,12 @@ void Session::UseSession(const pb::OpenSessionResponse& response, bool resumed) 
     LogError("the metaserver may have lost that session's last changes in a power failure, and they can't be repeated");
     listener_.ChangesLost(unsynced_.ChangedAbove(response.hand_in_above()));
   }
-  unsynced_.Clear();  // of the session that has ended
+  unsynced_.Clear();  // the changes kept for replay belong to the old session
   keep_alive_.NewSession();
 }
 
-// Every call fails so from now on.
+// Records that the metadata was restored from a backup, and returns kRestored. All later calls fail with that error
+// too.
 std::unexpected<Error> Session::Restored(const std::string& what) {
   if (link_.state() != SessionState::kRestored) {
     unsynced_.Clear();

@@ -1,4 +1,4 @@
-// Session: this client's conversation with the metaserver.
+// Session: this client's session with the metaserver.
 #pragma once
 
 #include <memory>
@@ -23,47 +23,55 @@
 
 namespace shoal::client {
 
-// All that the rest of the client uses of the metaserver. It opens or resumes the session on each new connection; the
-// state is MetaLink's, and requests, releases and signs of life each have their sender.
-// What was done and is not yet durable at the metaserver is kept, and handed in when it has lost it in a power cut.
+// The client's interface to the metaserver. Opens or resumes the session on each new connection. MetaLink holds the
+// connection's state, and separate senders handle requests, file closes and keep-alives. Changes that the metaserver
+// has acknowledged but not made durable are kept, and replayed if it loses them in a power cut.
 //
-// Owner: the engine; lives on its loop. Errors: what the metaserver answered; kTimeout when none answered for
-// options.timeout; kCancelled after Close; kSessionEnded when the session was lost while a request that cannot be
-// repeated was under way; kAccessDenied when its key was revoked or has expired; kRestored, from then on for ever, when
-// the metadata was restored from a backup: what this client knows and holds belongs to another history.
+// Owned by the engine, and used on its event loop. Calls fail with the metaserver's error, or with:
+// - kTimeout if no metaserver answered within options.timeout;
+// - kCancelled after Close;
+// - kSessionEnded if the session was lost during a request that can't be repeated;
+// - kAccessDenied if the client's key was revoked or has expired;
+// - kRestored, permanently, once the metadata was restored from a backup, which invalidates all of this client's state.
 class Session {
  public:
   Session(EventLoop& loop, const ClientOptions& options, RpcContext& context, SessionListener& listener);
   ~Session();
 
   Task<Status> Start();
-  // Tells the metaserver that the session ends (shortly; no retry), then ends all calls with kCancelled.
+  // Tells the metaserver that the session ends, in one attempt with a short timeout. Then fails all pending calls with
+  // kCancelled.
   Task<void> Stop();
-  // The hard part of Stop: nothing is sent any more.
+  // Fails all pending calls and stops sending, without telling the metaserver. Stop calls this.
   void Close();
   bool closed() const { return link_.closed(); }
 
-  // ---- succession: session_journal.cc ----
+  // ---- taking over from the mount's previous process; see session_journal.cc ----
 
-  // Before Start, and the SessionRecord first. Errors: kNotSupported.
+  // These load records from the mount's crash journal: the session (Inherit), an unanswered asynchronous request
+  // (InheritEarly), and a change that is not durable yet (InheritKept). Call them before Start, and Inherit first.
+  // InheritEarly returns kNotSupported for an unknown request.
   void Inherit(JournalEntry entry);
   Status InheritEarly(JournalEntry entry);
   void InheritKept(JournalEntry entry) { unsynced_.Inherit(std::move(entry)); }
-  // After Start. Gives how many of the early calls have failed.
+  // Resends the asynchronous requests that the mount's previous process left unanswered, and returns how many failed.
+  // Call after Start.
   Task<size_t> RepeatInherited() { return requests_.RepeatInherited(); }
   Task<void> SendReleases() { return releases_.Send(); }
-  // The metaserver is there, and has answered all that changes something.
+  // Returns whether the metaserver is connected, has answered all mutating requests, and has been sent all file closes.
   bool IsQuiet() const { return connected() && requests_.IsQuiet() && !releases_.HasUnsent(); }
   static void FillCaller(pb::Caller* caller, const Cred& cred);
   static Cred CredOf(const pb::Caller& caller);
 
   // ---- requests ----
-  // One request for `cred`, whose answer is parsed into a Response. `request` must have a Caller; it lives until the
-  // task ends. `try_time`: how long one attempt may take (a lock may wait for hours).
+  // Sends `request` on behalf of `cred`, and returns the parsed response. `request` must have a Caller field, and must
+  // stay alive until the task ends. `try_time` is the timeout of one attempt; a lock request may need hours.
   template <typename Response, typename RequestType>
   Task<Result<Response>> Call(pb::Method method, RequestType& request, const Cred& cred, CallKind kind,
                               Duration try_time = MetaLink::kTryTime, TxnId* txn = nullptr) {
-    const uint64_t losses = link_.losses();  // what the request says of leases was true until now
+    // Note how often the leases have been lost so far, so that the request can be corrected if they are lost again
+    // before it is sent.
+    const uint64_t losses = link_.losses();
     CO_TRY_ASSIGN(const SnapshotNumbers::View view, numbers_.Hide(method, &request));
     FillCaller(request.mutable_caller(), cred);
     key_user_.Hide(&request);
@@ -79,12 +87,13 @@ class Session {
     if (IsSynced(response)) synced_ = std::max(synced_, reply->txn);
     co_return response;
   }
-  // The same; `txn` gets the transaction that the answer rests on.
+  // Sends a request with the default timeout, and stores in `*txn` the metaserver transaction that the answer depends
+  // on.
   template <typename Response, typename RequestType>
   Task<Result<Response>> Call(pb::Method method, RequestType& request, const Cred& cred, CallKind kind, TxnId* txn) {
     return Call<Response>(method, request, cred, kind, MetaLink::kTryTime, txn);
   }
-  // A request without a Caller.
+  // Sends a request that has no Caller field, and returns the parsed response.
   template <typename Response, typename RequestType>
   Task<Result<Response>> CallPlain(pb::Method method, RequestType& request) {
     Result<Reply> reply =
@@ -94,85 +103,99 @@ class Session {
     CO_TRY(ParseReply(*reply, response));
     co_return response;
   }
-  // Who `cred` is to the metaserver.
+  // Returns the credentials under which the metaserver will execute requests of `cred`. The client's access key may map
+  // them to another user.
   const Cred& Acting(const Cred& cred) const { return key_user_.Acting(cred); }
   bool IsSquashed(const Cred& acting) const { return key_user_.IsSquashed(acting); }
   SnapshotNumbers& numbers() { return numbers_; }
-  // How many requests may wait for locks at the metaserver.
+  // Returns how many of this client's requests may wait for locks at the metaserver at once.
   size_t max_waits() const { return terms_.max_waits; }
-  // An open of this inode has ended: the metaserver is told soon.
+  // Queues a notice to the metaserver that one open of this inode has been closed.
   void Released(InodeId inode) {
     if (!numbers_.IsVirtual(inode)) releases_.Released(inode);
   }
-  // The file is no longer open for writing, though it may be for reading.
+  // Queues a notice to the metaserver that the file is no longer open for writing. It may still be open for reading.
   void EndedWriting(InodeId inode) { releases_.EndedWriting(inode); }
-  // See ReleaseSender::BeganWriting.
+  // Call when the file is opened for writing again. Sends any queued EndedWriting notice now, so that it can't arrive
+  // late.
   void BeganWriting(InodeId inode) { releases_.BeganWriting(inode); }
-  // For what SessionListener::FillKeepAlive has to tell.
+  // Sends the next keep-alive early. Call when SessionListener::FillKeepAlive has something to tell the metaserver.
   void KeepAliveSoon() { keep_alive_.SendSoon(); }
 
-  // ---- early calls: under exclusive leases the outcome is known before the metaserver has given it ----
-  // Whether one may be begun now. It is sent before the task that makes the Call is first suspended, and executed after
-  // all that were made before it, and before every later request. SendNow gives it to the operating system: then it
-  // reaches the metaserver though this process be killed. It ends only with an answer, or when the client stops. When
-  // the leases are lost meanwhile it is still done, but takes nothing away that others have changed since
-  // (Caller.late); then it may have been done before, too, and fail for that (losses).
+  // ---- asynchronous ("early") calls, whose outcome the client predicts under its exclusive leases ----
+  //
+  // Returns whether an asynchronous call may start now. Such a call:
+  // - is queued on the connection before Call first suspends. SendNow then passes it to the kernel, so that it reaches
+  //   the metaserver even if this process is killed;
+  // - is executed after all earlier asynchronous calls, and before every later request;
+  // - ends only with an answer, or when the client stops;
+  // - is still executed if the leases are lost meanwhile (see losses()), but then does not override other clients'
+  //   changes. In that case it may also fail because it had been executed already.
   bool MayCallEarly() const;
-  bool MayLinkEarly() const { return terms_.early_links && MayCallEarly(); }        // also LINK
-  bool MayCommitEarly() const { return terms_.early_commits && MayCallEarly(); }    // also COMMIT_WRITE
-  bool MaySetXattrsEarly() const { return terms_.early_xattrs && MayCallEarly(); }  // SET_XATTR and REMOVE_XATTR
+  // Each returns whether an asynchronous call may start now, and the metaserver supports it for that request: LINK,
+  // COMMIT_WRITE, SET_XATTR or REMOVE_XATTR, and SYMLINK.
+  bool MayLinkEarly() const { return terms_.early_links && MayCallEarly(); }
+  bool MayCommitEarly() const { return terms_.early_commits && MayCallEarly(); }
+  bool MaySetXattrsEarly() const { return terms_.early_xattrs && MayCallEarly(); }
   bool MaySymlinkEarly() const { return terms_.early_symlinks && MayCallEarly(); }
   bool TakesManyAtimes() const { return terms_.many_atimes; }
-  // Every change that this client has made or heard of is durable, and the metaserver has just been heard.
+  // Returns true only if every change that this client has made or seen is durable, and the metaserver has answered
+  // recently.
   bool IsAllDurable() const { return MayCallEarly() && !HasEarly() && synced_.value >= context_.txn.load(); }
   void SendNow();
-  // Ends when all that were begun until now are answered.
+  // Waits until all asynchronous calls started so far are answered.
   Task<void> EarlyAnswered() { return requests_.EarlyAnswered(); }
-  bool HasEarly() const { return requests_.HasEarly(); }  // that are not answered
-  // The metaserver may not have all answered changes on its disk.
+  bool HasEarly() const { return requests_.HasEarly(); }  // whether any asynchronous call is unanswered
+  // Returns whether some change that the metaserver has acknowledged to this client may not be on its disk yet.
   bool HasUnsynced() const { return unsynced_.last() > synced_; }
-  // A number for an inode that an early call makes; none: there is none at the moment.
+  // Returns a reserved inode number for an asynchronous create, or zero if none is available now.
   InodeId NextInode();
 
-  // ---- losses ----
-  // The leases can't be counted on any more.
+  // ---- loss of leases and locks ----
+  // Gives up all leases, because they can no longer be relied on. `certain` is false if the metaserver is merely
+  // silent.
   void LoseLeases(bool certain = true) { link_.LoseLeases(certain); }
-  // Nor can some lock.
+  // Notes that a file lock was lost, so that pending requests that rely on a lock fail instead of being sent.
   void LoseLock() { requests_.LoseLock(); }
 
   SlowWaits& waits() { return requests_.waits(); }
-  // How often the leases were lost.
+  // Returns how many times this client has lost all its leases.
   uint64_t losses() const { return link_.losses(); }
 
-  // ---- what is known of the metaserver ----
-  // There is a connection, and the session goes on over it.
+  // ---- the state of the connection, and what the metaserver has reported ----
+  // Returns whether there is a connection to the metaserver on which the session is open.
   bool connected() const { return link_.current() != nullptr; }
-  std::shared_ptr<Connection> connection() const { return link_.current(); }  // or null
-  // As `connected`, even if this process was stopped and has not read its sockets since. Asks the kernel once a
-  // millisecond.
+  std::shared_ptr<Connection> connection() const { return link_.current(); }  // null if not connected
+  // Like connected(), but also asks the kernel whether the peer has closed the socket, at most once a millisecond. So
+  // it is accurate even if this process was stopped and has not read its sockets since.
   bool IsStillConnected();
-  // See Liveness::IsSilent.
+  // Returns whether the metaserver has been silent too long for the client's caches to be trusted.
   bool Silent() const { return link_.liveness().IsSilent(BootNow()); }
-  // A round trip takes so long that it is better to ask for more at once.
+  // Returns whether the round trip to the metaserver takes at least 2 ms, so that it pays to ask for more at once.
   bool IsFar() const { return link_.liveness().IsFar(); }
   bool IsNear() const { return link_.liveness().IsNear(); }
-  // Of the cluster: what files get as their times. Nanoseconds since 1970.
+  // Returns the cluster's time, for use in file timestamps, in nanoseconds since 1970.
   int64_t Clock() { return clock_.At(BootNow()); }
-  // An answer says that something was changed then.
+  // Advances the estimate of the cluster's time to `given_ns`, a timestamp in an answer of the metaserver. Does nothing
+  // if the client uses its own machine's clock.
   void HearStamp(int64_t given_ns) {
     if (!clock_.own()) clock_.HearStamp(given_ns, BootNow());
   }
   uint64_t id() const { return link_.session(); }
   const std::string& cluster_uuid() const { return identity_.uuid(); }
-  bool has_quotas() const { return terms_.quotas; }                  // when the session was last opened
-  uint32_t default_copies() const { return terms_.default_copies; }  // of a file whose directory says nothing else
-  // For FirstCookieOf. Nothing: an older metaserver does not tell it.
+  // Whether the cluster had quotas when the session was last opened or resumed.
+  bool has_quotas() const { return terms_.quotas; }
+  // Returns the number of replicas for a new file whose directory does not set one.
+  uint32_t default_copies() const { return terms_.default_copies; }
+  // Returns the seed of the hash from which readdir offsets are derived (FirstCookieOf), or nullopt if the metaserver
+  // is too old to report it.
   std::optional<uint64_t> name_seed() const { return terms_.name_seed; }
 
  private:
-  // An older metaserver counts the waits for locks among the requests that a connection may have in work.
+  // The limit on requests that wait for locks, with an older metaserver. It is low because such a metaserver counts
+  // them towards the connection's limit on requests in progress.
   static constexpr size_t kFewWaits = 512;
-  // What the metaserver has said that it does, when the session was last opened.
+  // The settings and optional features that the metaserver reported when the session was last opened or resumed.
   struct Terms {
     uint32_t default_copies = 0;
     size_t max_waits = kFewWaits;
@@ -186,11 +209,12 @@ class Session {
     std::optional<uint64_t> name_seed;
   };
 
-  // Whether the answer says that its transaction is durable.
+  // Returns whether the response shows that its transaction is durable.
   static bool IsSynced(const pb::FsyncResponse& response) { return response.remaining_size() == 0; }
   static bool IsSynced(const pb::SyncAllResponse&) { return true; }
   static bool IsSynced(const google::protobuf::MessageLite&) { return false; }
-  // Whether it is refused to a caller whose credentials are others now; then it is to be sent once more.
+  // Handles a request that was denied permission. If the calling process's credentials have changed since, stores the
+  // new ones in `caller` and returns true, and the request should be sent once more.
   bool Renew(ErrorCode refusal, const Cred& cred, CallKind kind, pb::Caller* caller);
   Task<Status> OpenSession(std::shared_ptr<Connection> connection);
   pb::OpenSessionRequest OpenRequest();
@@ -205,14 +229,16 @@ class Session {
   ClusterIdentity identity_;
   Terms terms_;
   JournalEntry record_;
-  bool needs_fence_ = false;  // requests of a predecessor may still be on their way
-  SteadyTime open_until_{};   // see IsStillConnected
+  bool needs_fence_ = false;  // the mount's previous process crashed, and its requests may still be in flight
+  SteadyTime open_until_{};   // until then, IsStillConnected does not check the socket again
   KeyUser key_user_;
   SnapshotNumbers numbers_;
   ClusterClock clock_;
   InodeReservation inodes_;
   Unsynced unsynced_;
-  TxnId synced_;  // `unsynced_` learns of it only with the next keep-alive
+  // The latest transaction that an answer to FSYNC or SYNC_ALL has shown to be durable. `unsynced_` learns of that only
+  // with the next keep-alive.
+  TxnId synced_;
   MetaLink link_;
   ReleaseSender releases_;
   KeepAliveSender keep_alive_;

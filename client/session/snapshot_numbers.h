@@ -17,7 +17,7 @@ namespace shoal::client {
 // hashes collide. Prefixes lie above the range that real inodes use so far, and are never reused.
 //
 // JavaScript rounds numbers from 2^53 on, and would mistake different files for hard links to one file. So small
-// prefixes are assigned first, and large ones only when the small ones have run out.
+// prefixes are assigned first, and large ones once three quarters of the small ones are taken.
 //
 // Owner: Session, which uses it to translate all requests and answers; runs on its event loop.
 class SnapshotNumbers {

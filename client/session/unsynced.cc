@@ -5,7 +5,7 @@
 namespace shoal::client {
 namespace {
 
-constexpr size_t kOverhead = 96;  // of an entry beside its bytes, roughly
+constexpr size_t kOverhead = 96;  // rough memory cost of an entry in bytes, besides its request and response
 
 size_t Cost(const pb::HandedIn& entry) { return kOverhead + entry.request().size() + entry.response().size(); }
 
@@ -15,7 +15,8 @@ InodeId NamedInode(const pb::HandedIn& done) {
   return InodeId(request.ParseFromString(done.request()) ? request.inode() : 0);
 }
 
-// None, if it has changed only names, or a time of access.
+// Returns the inode whose data or attributes the completed request `done` changed. Returns a null id if the request
+// changed only directory entries or an access time.
 InodeId ChangedInode(const pb::HandedIn& done) {
   switch (done.method()) {
     case pb::GRANT_WRITE: return NamedInode<pb::GrantWriteRequest>(done);
@@ -69,7 +70,7 @@ void Unsynced::Inherit(JournalEntry record) {
 
 void Unsynced::Insert(pb::HandedIn done, JournalEntry record) {
   bytes_ += Cost(done);
-  // Answers come in the order of the transactions, but for those of retries.
+  // Keep the entries sorted by transaction. Answers arrive in that order except after a retry, so search from the end.
   auto place = entries_.end();
   while (place != entries_.begin() && std::prev(place)->txn() > done.txn()) --place;
   entries_.insert(place, {std::move(done), std::move(record)});

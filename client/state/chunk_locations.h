@@ -67,7 +67,8 @@ class ChunkLocations {
   // Returns whether the cached entry for chunk `index` permits this client to write, and has the same chunk id and
   // version as `location`.
   bool HasGrantOf(uint64_t index, const Location& location) const;
-  // Returns whether the locations of all chunks of a file of this size are cached.
+  // Returns whether the locations of all chunks of a file of this size seem to be cached: there are enough entries, and
+  // one of them is for the last chunk.
   bool Cover(uint64_t size) const;
   // Returns whether Put has stored a reply of the metaserver since construction.
   bool refreshed() const { return refreshed_; }

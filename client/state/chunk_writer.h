@@ -43,7 +43,7 @@ struct WriteOp {
   bool sync = false;
   bool sent = false;             // the request is in flight
   bool tried = false;            // sent at least once
-  bool done = false;             // applied by all replicas, unless `refused`
+  bool done = false;             // applied by all replicas, unless `refused` or given up as corrupt
   bool refused = false;          // a server-side copy that was given up, as no source replica could supply the bytes
   bool awaited = false;          // a caller waits for this write and gets its error, which is not recorded on the file
   bool of_record = false;        // part of an atomic append (Writer::Append); implies `awaited`
@@ -68,7 +68,8 @@ struct WriteOp {
 using WriteOpPtr = std::shared_ptr<WriteOp>;
 
 // Tracks the failures of writes to one chunk since the last success, and the retry backoff. After a failure nothing
-// more is sent until all requests in flight are answered and the chunk's replicas are recovered. Owner: a ChunkWriter.
+// more is sent until all requests in flight are answered and Writer::Recover has dealt with the error. Owner: a
+// ChunkWriter.
 class SendFailures {
  public:
   static constexpr Duration kLongestPause = 500ms;
@@ -158,8 +159,8 @@ struct ChunkWriter {
 
   bool IsIdle() const { return gather.empty() && queue.empty(); }
   // Chooses the connection (`lane`) for the next request: `best`, if no request is in flight. Returns false if the
-  // caller must first wait for the requests in flight on another connection. `best` is 0 for a small request, which can
-  // use the current connection.
+  // caller must first wait for the requests in flight on another connection. `best` is 0 if the current connection will
+  // do, as for a small request.
   bool TakeLane(size_t best) {
     if (in_flight == 0) lane = best;
     return best == lane || best == 0;

@@ -23,7 +23,8 @@ uint32_t ThreadsFor(const ClientOptions& options) {
 }
 
 void TakeXattrs(const pb::XattrList& from, Attr& attr) {
-  // The metaserver keeps an empty list for a file that has lost its capability.
+  // An empty, complete list also means that there are no xattrs. The metaserver sends one after it has removed a file's
+  // only xattr, security.capability.
   attr.no_xattrs = from.all().empty() && !from.partial();
   if (attr.no_xattrs) return;
   auto list = std::make_shared<XattrList>();
@@ -105,7 +106,9 @@ StatePtr Core::State(InodeId inode) {
   return state;
 }
 
-// An answer that is certainly newer replaces what is in doubt, even if its change counter is lower.
+// Handles attributes `told` from the metaserver, for a file whose cached attributes may include changes that were lost.
+// If `told` is certainly newer, it replaces them even though its change counter may be lower. That is certain if it
+// comes with a lease, or shows a later change by another client.
 static void ResolveDoubt(InodeState& state, const Attr& told) {
   if (MUTATED("attr:doubt")) return;
   const bool changed_by_others = state.attr.foreign_change && told.foreign_change > state.attr.foreign_change;
@@ -165,7 +168,7 @@ void Core::MayBeCut(InodeId inode) {
 }
 
 Status Core::CheckLocks(const Handle& handle) {
-  DoubtLeasesIfSilent();  // a process that was stopped comes here before its timers
+  DoubtLeasesIfSilent();  // check now: a process that was stopped may get here before its timers run
   return handle.state()->lock_users.Check(handle.number());
 }
 
@@ -183,7 +186,8 @@ bool Core::HasUnheardErrors() const {
          std::ranges::any_of(states, [](const auto& entry) { return entry.second->errors.unheard() != nullptr; });
 }
 
-// Root can always reach the file, unless the key squashes root. Then the user who had it open last is likelier to.
+// Root can always reach the file, so return null, which stands for root. But if the client's key maps root to another
+// user, the user who had the file open last is likelier to have access.
 std::shared_ptr<const Cred> Core::UserToSync(const InodeState& state) {
   if (!session.IsSquashed(session.Acting(Cred()))) return nullptr;
   const Cred& user = state.cred;
@@ -193,14 +197,15 @@ std::shared_ptr<const Cred> Core::UserToSync(const InodeState& state) {
   return last_user;
 }
 
-// Whoever waited for the same answer as another may have a state in hand that is dropped already: what was unstable has
-// been taken out of it, and the file may have a new one.
+// Removes the file's state from memory if the file is closed and has no pending writes. `state` may have been removed
+// already, by another task that waited for the same answer. Then do nothing: its unsynced writes have been moved out,
+// and the file may have a new state.
 void Core::DropIfUnused(const StatePtr& state) {
   if (Find(state->inode) != state) return;
   if (state->opens.count() > 0 || state->IsPinned() || !state->IsClean() || state->writes_blocked) return;
   to_write.erase(state);
   if (state->data_epoch > 0) leases.Written(state->inode);
-  // change == 0: attr was never filled in, so nlink == 0 proves nothing.
+  // Check whether the file was deleted. If `change` is 0, `attr` was never filled in, so nlink == 0 proves nothing.
   if (state->attr.change > 0 && state->attr.nlink == 0) {
     leases.Forget(state->inode);
   } else {
@@ -259,11 +264,13 @@ Attr FromProto(const pb::Attr& from) {
 void ApplyAttr(InodeState& state, const Attr& attr, bool own) {
   if (attr.change < state.attr.change) return;
   if (attr.change > state.attr.change + (own ? 1 : 0) || attr.size < state.attr.size) {
-    // Somebody else may have changed the file: what is where is asked again.
+    // Another client may have changed the file, so fetch its chunk locations again.
     state.locations.ForgetUngranted();
   }
   if (attr.size > state.attr.size && state.attr.size >= kMinCodedBytes && state.attr.size % kChunkSize != 0) {
-    // After a restore, what lay behind the old end is cleared without a change. If that took a thaw, the parts keep it.
+    // The file has grown, so refetch the location of its former last chunk. After a metadata restore, the metaserver
+    // clears stale bytes beyond the old end without raising the change counter. If it had to turn an erasure-coded
+    // chunk into replicas for that, the cached location names parts that still hold those bytes.
     const uint64_t last = state.attr.size / kChunkSize;
     const LocationPtr known = state.locations.Find(last);
     if (known && known->written && known->lease == 0) state.locations.Forget(last);
@@ -275,15 +282,15 @@ void ApplyAttr(InodeState& state, const Attr& attr, bool own) {
 
 namespace {
 
-// Blocks of one chunk that a file of this size can have.
+// Returns how many blocks of chunk `index` lie below the file size `size`.
 int64_t BlocksUpTo(uint64_t size, uint64_t index) {
   const uint64_t start = index * kChunkSize;
   return size <= start ? 0 : static_cast<int64_t>((std::min(size - start, kChunkSize) + kBlockSize - 1) / kBlockSize);
 }
 
-// Blocks that this client has written, or is about to write, and that the metaserver does not count yet: like those
-// that ext4 has not placed on the disk yet. Where data may go over older data or into a hole, a hole is assumed.
-// `known`: the size of the file as the metaserver knows it.
+// Estimates how many blocks this client's pending writes add to the metaserver's count for the file, so that st_blocks
+// includes them as with ext4's delayed allocation. A write that may either overwrite data or fill a hole is assumed to
+// fill a hole. `known` is the file size that the metaserver has.
 int64_t BlocksUntold(const InodeState& state, uint64_t known) {
   int64_t sum = 0;
   auto add = [&](uint64_t index, const std::optional<uint32_t>& stored, const ChunkWriter* writer) {
@@ -292,7 +299,7 @@ int64_t BlocksUntold(const InodeState& state, uint64_t known) {
     if (location && location->blocks) {
       const int64_t told = *location->blocks, now = stored.value_or(*location->blocks);
       sum += std::max(now, std::min(full, now + coming)) - told;
-    } else {  // it counts as full
+    } else {  // without a block count, the metaserver assumes that the chunk has no holes
       sum += std::clamp<int64_t>(full - BlocksUpTo(known, index), 0, coming);
     }
   };
@@ -317,7 +324,7 @@ Attr WithLocal(const InodeState& state, Attr attr) {
   state.uncommitted.ApplyTo(attr);
   if (state.uncommitted.HasMtime() && attr.size > 0) {
     const int64_t blocks = static_cast<int64_t>(attr.allocated_bytes / kBlockSize) + BlocksUntold(state, known);
-    // Some programs take a file without blocks for one that is all holes.
+    // Report at least one block, because some programs assume that a file without blocks is all holes.
     const uint64_t full = (attr.size + kBlockSize - 1) / kBlockSize;
     attr.allocated_bytes =
         std::clamp<uint64_t>(static_cast<uint64_t>(std::max<int64_t>(blocks, 1)), 1, full) * kBlockSize;

@@ -1,4 +1,4 @@
-// Core: what all parts of the engine share.
+// Core: the state that all parts of the client's engine share.
 #pragma once
 
 #include <atomic>
@@ -20,60 +20,68 @@
 
 namespace shoal::client {
 
-// The loop, the connections, the table of inodes, the counters. Owner: EngineImpl; lives on its loop. No errors.
+// Holds the state that all parts of the client share: the event loop, the connections, the table of inodes and the
+// metrics. Owner: EngineImpl; used on its event loop.
 struct Core {
   Core(EventLoop& l, ClientOptions o, Metrics& m, SessionListener& listener);
 
   EventLoop& loop;
   const ClientOptions options;
-  Journal* const journal = options.journal.get();  // null: none
+  Journal* const journal = options.journal.get();  // the mount's crash journal; null if there is none
   RpcContext context;
   LoopPool workers;
   Session session;
   Servers servers;
   TaskGroup tasks;
-  size_t unstable = 0;  // pieces of all UnstableWrites
+  size_t unstable = 0;  // number of checksums of unsynced writes kept for all files (UnstableWrites::Piece)
   std::unordered_map<InodeId, StatePtr> states;
   LeaseBook leases{journal};
   EndingLeases ending;
   SnapshotLeases snapshot_leases{leases};
-  std::unordered_set<StatePtr> to_write;  // inodes with data gathered, on its way, or to be committed
-  std::atomic<size_t> dirty_bytes{0};     // gathered or on its way; metrics are read by other threads
+  std::unordered_set<StatePtr> to_write;  // files with writes that are buffered, in flight or not yet committed
+  std::atomic<size_t> dirty_bytes{0};     // bytes buffered or in flight; atomic, as other threads read it for metrics
   WaitList room;                          // woken when dirty_bytes has fallen
-  SteadyTime progressed{};                // when servers last took or synced written data
-  uint64_t next_seq = 1;                  // of write operations: order and write id
-  uint32_t rotation;                      // spreads clients over replicas
+  SteadyTime progressed{};                // when a write or sync last completed on the chunkservers
+  uint64_t next_seq = 1;                  // the next write's sequence number, which is also its write id
+  uint32_t rotation;                      // a random number that makes different clients read from different replicas
   bool stopping = false;
-  bool inheriting = false;  // until Engine::Proceed; the gate is closed meanwhile
-  Status may_write;         // an error in browse-only mode
+  // True while this process takes over a mount from its predecessor, until Engine::Proceed. Writes wait meanwhile.
+  bool inheriting = false;
+  Status may_write;  // an error if the file system or the client's key is read-only
   FreeSpace space;
   ProcessActivity activity;
   QuotaCredit credit{session, leases};
   WriteGate gate{loop};
-  bool shares_chunks = false;  // the cluster has used clones or snapshots
-  bool has_codes = false;      // it may code any chunk of which nobody has a grant
-  // Files that are not open, and whose data could not be written out after they were closed: who opens them to write
-  // hears of it, or who gives them another's name.
+  bool shares_chunks = false;  // the cluster has used clones or snapshots, so files may share chunks
+  bool has_codes = false;      // the cluster uses erasure coding, so it may code any chunk that no client is writing
+  // The error from writing out a file's buffered data, kept while the file is not open because no program has been told
+  // of it yet. The next program that opens the file for writing, or renames it, gets the error.
   struct Unheard {
     Error error;
     JournalEntry record;
   };
   std::unordered_map<InodeId, Unheard> unheard_errors;
-  bool HasUnheardErrors() const;  // of open files, too
-  uint64_t errors_at_sync = 0;    // write_errors at the last SyncAll
-  // The servers may lack something that was written here: it is buffered, or has failed.
+  // Returns whether any file, open or closed, has a write error that no program has been told of yet.
+  bool HasUnheardErrors() const;
+  uint64_t errors_at_sync = 0;  // the value of `write_errors` at the last Engine::SyncAll of the whole file system
+  // Returns whether the servers may lack something that this client has written: a write is still pending, or has
+  // failed without a program being told.
   bool MayLackWrites() const { return !to_write.empty() || !unheard_errors.empty(); }
-  // Chunks of closed files that were written here and not synced since: an fsync through a later open must sync them.
-  // Bounded by kMaxUnsynced files and, with those that are open, kMaxUnstable pieces: beyond that everything is synced
-  // (SYNC_ALL).
+  // Limits on what the client remembers of unsynced writes, so that a later fsync can sync them even if the file was
+  // closed in between. With more than kMaxUnsynced closed files in `unsynced`, or kMaxUnstable checksums of unsynced
+  // blocks in all files, the client syncs the whole cluster in the background (SYNC_ALL).
   static constexpr size_t kMaxUnsynced = 200'000;
   static constexpr size_t kMaxUnstable = 1'000'000;
   UnsyncedFiles unsynced;
-  // Returns UnsyncedChunk::user for a file that is closed now. Consecutive files of one user share `last_user`.
+  // Returns the credentials with which to sync a file later, after it is closed, or null to sync it as root.
+  // Consecutive files of one user share one copy, `last_user`.
   std::shared_ptr<const Cred> UserToSync(const InodeState& state);
   std::shared_ptr<const Cred> last_user;
-  bool files_stream = false;  // see ClosedFiles: nobody is expected to wait for a new file's grant
-  uint64_t synced_at = 0;     // LeaseBook::Now before the last FSYNC that made the metaserver's log durable
+  // True while programs close many small files in a row (ClosedFiles). Then no program is expected to wait for the
+  // answer to a CREATE, so the metaserver may delay that answer to send it with others.
+  bool files_stream = false;
+  // The value of LeaseBook::Now just before the client sent the last FSYNC that made the metaserver's log durable.
+  uint64_t synced_at = 0;
   bool ManyUnsynced() const { return unsynced.size() > kMaxUnsynced || unstable > kMaxUnstable; }
 
   Counter& bytes_read;
@@ -92,26 +100,30 @@ struct Core {
   Counter& early_surprises;
   Counter& early_losses;
 
-  // What an answer to a request begun at `since` (leases.Now()) says; takes the lease that came with it. `own`: the
-  // request has changed the inode, so what was known before is old.
+  // Converts attributes from an answer of the metaserver, and records the lease that came with them. `since` is the
+  // value of leases.Now() when the request was begun. `own` says that the request changed the inode, so that the
+  // attributes cached before it are outdated.
   Attr AttrOf(const pb::Attr& from, uint64_t since, bool own = false);
-  // The same as the caller shall see it: with what is still on its way.
+  // Converts attributes from an answer of the metaserver as AttrOf does, and updates the file's InodeState if it has
+  // one. Returns them as a program should see them, including the effects of this client's uncommitted writes.
   Attr Seen(const pb::Attr& from, uint64_t since, bool own = false);
-  // Asks for the attributes of a file. Errors: the metaserver's.
+  // Fetches the file's attributes from the metaserver, and updates `state` with them. Errors: the metaserver's.
   Task<Status> Refresh(StatePtr state);
   void RefreshInBackground(StatePtr state);
 
-  // A truncation, or what drops chunks, has failed. It may have been done, or be done yet: what is written from now on
-  // must not go to a chunk that is none of the file's.
+  // Forgets the file's cached attributes and chunk locations. Call it when a request that removes chunks, such as a
+  // truncation, has failed. The metaserver may have executed it, or may still do so, and later writes must not go to a
+  // chunk that has left the file.
   void MayBeCut(InodeId inode);
 
-  // Whether the handle may still be used (LockUsers). An operation asks before it looks at its lease, and again when
-  // it has waited. Calls DoubtLeasesIfSilent first. Errors: kIo.
+  // Fails with kIo if `handle` may no longer be used, because a file lock that it relies on was lost. An operation
+  // calls this before it checks its lease, and again after it has waited. Calls DoubtLeasesIfSilent first.
   Status CheckLocks(const Handle& handle);
   // Gives all leases up if the metaserver was not heard for so long that it may have ended the session. Other clients
   // may then have changed what is cached here.
   void DoubtLeasesIfSilent();
-  // Of a request that changes the file's bytes.
+  // Returns the CallKind for a request that changes the file's bytes. If the file is locked here, that kind keeps the
+  // request from being sent once a lock has been lost.
   static CallKind ChangeOf(const InodeState& state) {
     return state.lock_users.HasLocks() ? CallKind::kUnderLock : CallKind::kMutate;
   }
@@ -124,23 +136,27 @@ struct Core {
     return state.sole_since != 0 && leases.OwnedSince(state.inode, state.sole_since) && !ending.IsInRecall(state.inode);
   }
 
-  // It is a `.snapshots`, or below one. The metaserver counts no opens there, and keeps no locks.
+  // Returns whether `inode` is a `.snapshots` directory or lies below one. The metaserver tracks neither opens nor
+  // locks of such inodes.
   bool IsVirtual(InodeId inode) { return session.numbers().IsVirtual(inode); }
 
-  StatePtr State(InodeId inode);       // finds or makes it
-  StatePtr Find(InodeId inode) const;  // or null
+  StatePtr State(InodeId inode);       // returns the inode's state, creating it if necessary
+  StatePtr Find(InodeId inode) const;  // returns null if the inode has no state in memory
   void DropIfUnused(const StatePtr& state);
-  // Ends when the metaserver has answered all reports of opens that are under way now. Errors: kTimeout.
+  // Waits until the metaserver has answered the requests now in flight that tell it of opens of this file. Fails with
+  // kTimeout at `until`.
   Task<Status> OpensReported(StatePtr state, SteadyTime until = SteadyTime::max());
   static SteadyTime Now() { return std::chrono::steady_clock::now(); }
 };
 
-Attr FromProto(const pb::Attr& attr);  // leased: not said
+Attr FromProto(const pb::Attr& attr);  // converts the message; leaves Attr::leased false
 
-// Takes what the metaserver said of a file, if it is not older than what is known. Locations that may have changed
-// with it are forgotten, those with a write grant stay. `own`: it is the answer to a change of our own.
+// Stores the metaserver's attributes `attr` in `state`, unless `state` has newer ones. Forgets the cached chunk
+// locations that may have changed, except those that this client has permission to write. `own` says that `attr`
+// answers a change by this client.
 void ApplyAttr(InodeState& state, const Attr& attr, bool own = false);
-// As the caller shall see it: with what is still on its way.
+// Returns the metaserver's attributes `attr` as a program should see them, including the effects of this client's
+// uncommitted writes.
 Attr WithLocal(const InodeState& state, Attr attr);
 
 }  // namespace shoal::client

@@ -13,10 +13,10 @@ namespace shoal::client {
 
 // Tracks each lease that is being recalled, or that the client has stopped trusting (states kAsked to kLostButClaimed).
 // When the client resumes its session with a new or restarted metaserver, it claims these leases: it lists them as
-// still held, so that other clients wait for what was written or cached under them. A lost exclusive lease is claimed
-// until it is recalled, and a lost shared one until the kernel's caches are invalidated.
+// still held, so that other clients wait for what was written or cached under them. While the session lasts, a lost
+// exclusive lease is claimed until it is recalled, and a lost shared one until the kernel's caches are invalidated.
 //
-// Owner: Core; runs on the engine's event loop. LeaseKeeper reports the events. An impossible event fails a CHECK.
+// Owner: Core; runs on the engine's event loop. An impossible event fails a CHECK.
 class EndingLeases {
  public:
   // Returns the state of the inode's lease, or kLost if the inode has no entry here.
@@ -42,7 +42,7 @@ class EndingLeases {
   void Advance(InodeId inode, LeaseEvent event);
 
   // ---- a loss ----
-  // Records that the client has stopped trusting its lease of this `mode`, because the metaserver does not answer.
+  // Records that the client has stopped trusting its lease of this `mode`, usually because the metaserver is silent.
   void Lose(InodeId inode, LeaseMode mode);
   // Records that the kernel no longer caches anything under a lost lease of the inode. If that lease was shared, the
   // client will no longer list it as held when it reconnects.

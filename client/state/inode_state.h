@@ -1,4 +1,4 @@
-// InodeState: what the client knows of a file that is open here or has data on its way.
+// InodeState: the client's state for a file that is open here or has pending writes.
 #pragma once
 
 #include <algorithm>
@@ -22,67 +22,78 @@
 
 namespace shoal::client {
 
-// A commit that was sent as an early call, so that a rename of the file can follow it without waiting for its answer.
-// Owner: the file's InodeState while it is under way; the rename shares it.
+// Describes a commit of a file's size that was sent asynchronously, so that a rename of the file can follow without
+// waiting for the commit's answer. Shared by the file's InodeState, while the commit is in flight, and by the rename.
 struct EarlyCommit {
-  uint64_t size = 0;  // of the file, once it is executed
+  uint64_t size = 0;  // the file's size once the metaserver has executed the commit
   int64_t mtime_ns = 0;
-  int64_t renamed_ns = 0;  // not 0: an early rename of this time has followed it
-  uint64_t renamed = 0;    // LeaseBook::Now after that
+  int64_t renamed_ns = 0;  // the time of the asynchronous rename that followed the commit; 0 if none has
+  uint64_t renamed = 0;    // the value of LeaseBook::Now just after that rename
   bool ended = false;
   Status outcome;
 };
 
-// One type for each concern, which keeps its rules. Owner: the engine's table of inodes, the handles, and coroutines at
-// work on it; lives on the engine's loop. It stays in the table while a handle is open or data is on its way.
+// The client's state for one file: attributes, opens, chunk locations and pending writes. It stays in the table of
+// inodes (Core::states) while the file is open or has pending writes. Shared by that table, the file's handles and the
+// coroutines that work on the file. Used on the engine's event loop.
 struct InodeState {
   InodeState(EventLoop& loop, InodeId i) : inode(i), progress(loop) {}
   const InodeId inode;
-  std::shared_ptr<Journal> journal;  // null: none. A handle may keep this longer than the engine lives
+  // The mount's crash journal, or null. It is shared because a file handle may outlive the engine.
+  std::shared_ptr<Journal> journal;
   JournalEntry record;
-  Attr attr;                         // as the metaserver told it last
-  Cred cred;                         // of the last who opened it for writing
-  uint32_t reader = 0;               // the user who opened or read it last, and whose turn its reads take at the disks
-  std::set<uint32_t> write_openers;  // users, since it was last closed by all
+  Attr attr;                         // the last attributes from the metaserver
+  Cred cred;                         // credentials of the last opener for writing, or else of the first opener
+  uint32_t reader = 0;               // uid of the last opener or reader; chunkservers charge the file's reads to it
+  std::set<uint32_t> write_openers;  // uids that have opened the file for writing since it was last closed by all
   int write_handles = 0;
-  int exec_handles = 0;  // by which a kernel executes it
+  int exec_handles = 0;  // open handles through which a kernel executes the file
 
   Opens opens;
   LockUsers lock_users;
   FileLease lease;
   ChunkLocations locations;
-  LocationPtr spare;  // what its CREATE, still unanswered, asks for as chunk 0; null: none
+  LocationPtr spare;  // A preallocated chunk that the file's still unanswered CREATE asks to use as chunk 0, or null.
   HeldPages held;
-  ChunkWriters writers;                       // written here, and not yet applied or not yet on the servers' disks
-  Uncommitted uncommitted;                    // what the metaserver does not know of that
-  TxnId committed;                            // of the last commit that was answered
-  std::shared_ptr<EarlyCommit> early_commit;  // null: none is under way
-  int renames = 0;                            // that wait for its data
+  ChunkWriters writers;     // the chunks with writes that are pending, or not yet on the servers' disks
+  Uncommitted uncommitted;  // effects of writes that the metaserver has not been told of yet
+  TxnId committed;          // the metaserver's transaction for the last answered commit
+  std::shared_ptr<EarlyCommit> early_commit;  // the asynchronous commit in flight, or null
+  int renames = 0;                            // number of renames that wait for the file's writes to finish
   WriteErrors errors;
 
-  // Chunks that all replicas have on their disks, up to this client's last write there: told by the next FSYNC.
-  // Forgotten with the lease: others may write there then.
+  // The chunks that all replicas have synced since this client's last write to them. The next FSYNC reports them to the
+  // metaserver. Cleared when the lease ends, since other clients may then write to them.
   std::set<ChunkId> synced;
-  uint64_t raises = 0;  // how often chunks with unstable writes were found to have another version
-  // LeaseBook::Now before the last FSYNC that found no writes of others, under the exclusive lease; 0: there was none.
+  uint64_t raises = 0;  // how often a chunk's version rose while the chunk had unsynced writes
+  // The value of LeaseBook::Now just before the last FSYNC, if that was sent under the exclusive lease and found no
+  // chunks left to sync. Otherwise 0.
   uint64_t alone_since = 0;
-  // The last answer to a lock request has said that no other client has the file open. `sole_since`: LeaseBook::Now
-  // before that request, if the exclusive lease was held then; or 0.
+  // `only_user` is true if the last answer to a lock request said that no other client has the file open. If so, and
+  // this client had the exclusive lease, `sole_since` is the value of LeaseBook::Now just before that request.
+  // Otherwise it is 0.
   bool only_user = false;
   uint64_t sole_since = 0;
-  bool stored_by_mapping = false;  // a kernel has written pages of a mapping back
+  bool stored_by_mapping = false;  // the kernel may have written back pages of a memory mapping of the file
 
-  bool attr_in_doubt = false;      // `attr` may count changes that never happened, or were lost
-  bool writes_blocked = false;     // a truncation, fallocate or append is under way: writes wait
-  bool fencing = false;            // a successor has yet to fence writes that it can't repeat
-  bool made_here = false;          // by Create, and neither written nor closed yet
-  uint64_t data_epoch = 0;         // raised by every write and truncation: prefetched data is old
-  WaitList progress;               // woken whenever something above has changed for those who wait
-  size_t awaited = 0;              // how many programs or other clients wait until its data is written
-  Journaled<bool> unverified;      // a successor has yet to find out whether others have changed it
-  Journaled<bool> unlocked_early;  // see Locks
+  bool attr_in_doubt = false;   // `attr` may include changes that the metaserver never executed, or lost
+  bool writes_blocked = false;  // writes must wait, as for a truncation, fallocate, clone or atomic append
+  // True after taking over a mount, until the chunkservers are made to refuse delayed writes of the previous process
+  // that this one can't repeat.
+  bool fencing = false;
+  bool made_here = false;   // this client created the file, and has neither written nor closed it yet
+  uint64_t data_epoch = 0;  // rises when the data may have changed, which invalidates prefetched data
+  WaitList progress;        // wakes tasks that wait for a change of this state, such as a finished write
+  size_t awaited = 0;       // number of callers, such as fsync or a lease recall, that wait for the writes
+  // True after taking over a mount whose session had ended, until this process has checked whether another client
+  // changed the file meanwhile.
+  Journaled<bool> unverified;
+  // A file lock was released while writes were still pending. If the client loses its locks, it must discard those
+  // writes too.
+  Journaled<bool> unlocked_early;
 
-  // Takes what the FileRecord says, and keeps it up to date.
+  // Loads the state that the file's record `entry` in the crash journal holds, and mirrors later changes into that
+  // record.
   void Attach(std::shared_ptr<Journal> to, JournalEntry entry) {
     journal = std::move(to);
     record = std::move(entry);
@@ -94,7 +105,7 @@ struct InodeState {
     unlocked_early.Attach(file.unlocked_early);
   }
   QuotaCredit::Target credit_target() const { return {inode, attr.uid, attr.gid}; }
-  // After a change of `attr` or `cred`.
+  // Copies the user, mode, size and change counter to the crash journal. Call it after changing `attr` or `cred`.
   void Record() const {
     if (!record) return;
     FileRecord& file = record.As<FileRecord>();
@@ -106,19 +117,20 @@ struct InodeState {
   }
 
   uint64_t size() const { return std::max(attr.size, uncommitted.end()); }
-  // It was truncated to nothing: its chunks are gone.
+  // Forgets the chunk locations and unsynced writes. Call it when the file was truncated to size 0.
   void Truncated() {
     locations.Clear();
     writers.ForgetUnstable(0, UINT64_MAX);
     ++data_epoch;
   }
-  // Bytes were written here that others can't read yet.
+  // Returns whether this client has written bytes to the file that other clients can't read yet.
   bool HasUnstored() const {
     return !IsClean() && (!held.empty() || !writers.AllIdle() || !uncommitted.OnlyTimes(attr.size));
   }
-  // There are writes that the Writer does not have, and whoever waits for the file's data waits for them first.
+  // Returns whether some writes are outside the Writer's queues: mmap pages set aside during a lease recall, or a
+  // previous process's writes that may still be in flight. A flush must wait for these first.
   bool HoldsBack() const { return fencing || !held.empty(); }
-  // Nothing that was written here is on its way to a server.
+  // Returns whether the file has no writes that are buffered, in flight or not yet committed to the metaserver.
   bool IsClean() const {
     return !uncommitted.IsPending() && !uncommitted.IsUnderWay() && !uncommitted.HasMtime() && writers.AllIdle() &&
            !HoldsBack();
@@ -131,12 +143,12 @@ struct InodeState {
 };
 using StatePtr = std::shared_ptr<InodeState>;
 
-// A chunk of a closed file that was written here and not synced since. A plain value.
+// Remembers a chunk of a closed file that this client has written and that is not known to be durable yet.
 struct UnsyncedChunk {
   uint64_t index = 0;
   std::unique_ptr<UnstableWrites> unstable;
-  uint64_t marked = 0;                         // when: Core::next_seq
-  std::shared_ptr<const Cred> user = nullptr;  // as whom the client syncs it; null: as root
+  uint64_t marked = 0;                         // the value of Core::next_seq when this entry was made
+  std::shared_ptr<const Cred> user = nullptr;  // the credentials with which to sync it; null for root
 };
 using UnsyncedFiles = std::unordered_map<InodeId, std::vector<UnsyncedChunk>>;
 

@@ -29,8 +29,8 @@ enum class LeaseState : uint8_t {
   kRecalling,
   // Recalled, and the client is still flushing, but new reads wait so that they don't refill the kernel's cache.
   kDraining,
-  // The client has stopped trusting the lease because the metaserver went silent. The metaserver may still honour it,
-  // so the client lists it as held when it reconnects.
+  // The client has stopped trusting the lease, usually because the metaserver went silent. The metaserver may still
+  // honour it, so the client lists it as held when it reconnects.
   kLostButClaimed,
 };
 
@@ -39,11 +39,11 @@ enum class LeaseEvent : uint8_t {
   kSuspend,
   kRecall,       // the metaserver asks for the lease back
   kWriteBack,    // the client begins to flush the file and to invalidate the kernel's pages
-  kStopReads,    // the recall won't invalidate the kernel's pages again, so new reads must wait
+  kStopReads,    // new reads must wait, usually as the recall won't invalidate the kernel's pages again
   kResumeReads,  // the recall will invalidate the kernel's pages again, so reads may be answered until then
   kWrittenBack,
   kAnswer,   // the client answers the recall
-  kSilence,  // the metaserver has been silent for so long that the client can't trust its leases
+  kSilence,  // the client stops trusting its leases, usually because the metaserver has been silent too long
   kVoid,     // the lease no longer matters: the session has ended, or nothing is cached under it any more
 };
 

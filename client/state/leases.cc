@@ -10,7 +10,7 @@
 namespace shoal::client {
 namespace {
 constexpr size_t kFewChunks = 4;
-constexpr Duration kLocated = 30s;  // later they may have been moved
+constexpr Duration kLocated = 30s;  // how long a closed file's chunk locations are kept; chunks may move
 }  // namespace
 
 bool LeaseBook::Take(InodeId inode, LeaseMode mode, bool directory, uint64_t since) {
@@ -82,7 +82,7 @@ void LeaseBook::Changed(InodeId inode) {
   }
   it->second.changed = ++clock_;
   it->second.sure = false;
-  it->second.quota.reset();  // it may have been moved
+  it->second.quota.reset();  // the change may have been a rename into another quota
   it->second.parent = {};
 }
 
@@ -101,7 +101,8 @@ void LeaseBook::Made(const Attr& attr, InodeId parent) {
   if (const std::optional<uint64_t> quota = QuotaOf(parent)) LearnQuota(attr.inode, *quota, Now());
 }
 
-// A directory can't be moved to another quota.
+// Ignore the answer if this client has changed the file since `since`, as it may have moved to another quota. A
+// directory can't move to another quota, so it needs no such check.
 void LeaseBook::LearnQuota(InodeId inode, uint64_t quota, uint64_t since) {
   auto it = held_.find(inode);
   if (it == held_.end() || quotas_changed_ > since) return;
@@ -187,7 +188,8 @@ void LeaseBook::LearnNames(InodeId directory, const std::vector<DirEntry>& all, 
   Held& held = it->second;
   held.names.clear();
   held.complete = false;
-  if (names_ + all.size() > kMaxNames) names_ = kMaxNames;  // the first of them makes room for all
+  // If the listing won't fit in the cache, make the first SetName clear the cache, so that none clears it halfway.
+  if (names_ + all.size() > kMaxNames) names_ = kMaxNames;
   for (const DirEntry& entry : all) SetName(held, entry.name, entry.inode);
   held.complete = true;
   held.parent = parent;
@@ -197,7 +199,8 @@ void LeaseBook::LearnPage(InodeId directory, uint64_t cookie, const DirPage& pag
   if (cookie == 0 && page.end) return LearnNames(directory, page.entries, since, page.parent);
   if (!UnchangedSince(directory, since)) return;
   Held& held = held_.at(directory);
-  const bool joins = cookie <= held.listed && names_ + page.entries.size() <= kMaxNames;  // or all are forgotten
+  // The page continues the listing only if it leaves no gap and fits in the cache; otherwise SetName clears all names.
+  const bool joins = cookie <= held.listed && names_ + page.entries.size() <= kMaxNames;
   for (const DirEntry& entry : page.entries) SetName(held, entry.name, entry.inode);
   if (!joins) return;
   if (!page.entries.empty()) held.listed = std::max(held.listed, page.entries.back().cookie);
@@ -249,7 +252,7 @@ std::string LeaseBook::NameOf(InodeId inode) const {
   while (top != kRootInode && FindParent(&top, &path, &searched)) {
   }
   if (path.empty()) return "inode " + std::to_string(inode.value);
-  // A name must not begin a new line of the log.
+  // Replace control characters, so that a file name can't begin a new line in the log.
   std::ranges::replace_if(
       path, [](unsigned char c) { return c < 0x20 || c == 0x7f; }, '?');
   return top == kRootInode ? path : "..." + path;
@@ -275,7 +278,7 @@ LeaseBook::Held LeaseBook::Recall(InodeId inode, LeaseMode left) {
   recalled_[Slot(inode)] = ++clock_;
   auto it = held_.find(inode);
   if (it == held_.end()) return {};
-  if (left == LeaseMode::kNone) return std::move(held_.extract(it).mapped());  // a directory may have many names
+  if (left == LeaseMode::kNone) return std::move(held_.extract(it).mapped());  // move, as it may hold many names
   Held before;
   before.mode = it->second.mode;
   before.directory = it->second.directory;
@@ -319,7 +322,8 @@ void LeaseBook::Record(InodeId inode, Held& held) {
     held.record = journal_->Add(LeaseRecord{inode.value, mode, held.directory, journal_->head().lease_epoch});
 }
 
-// Of two records the stronger counts: its recall was not answered, and comes again.
+// If the crash journal has two records for one inode, keep the stronger lease. The previous process did not finish
+// answering its recall, so the metaserver will recall it again.
 void LeaseBook::Inherit(JournalEntry entry) {
   const LeaseRecord& record = entry.As<LeaseRecord>();
   Held& held = held_[InodeId(record.inode)];

@@ -7,8 +7,8 @@
 
 namespace shoal::client {
 namespace {
-constexpr uint32_t kFetchCount = 16;  // chunks asked for at once
-constexpr uint32_t kMaxFetch = 64;    // the metaserver's limit
+constexpr uint32_t kFetchCount = 16;  // chunk locations requested at once
+constexpr uint32_t kMaxFetch = 64;    // the most chunk locations that the metaserver returns at once
 
 ReplicaPlace PlaceOf(const pb::Replica& told) {
   return {ServerId(told.server()), InstanceId(told.instance()), told.address(), told.live(), told.proof(), told.part()};
@@ -30,7 +30,8 @@ std::shared_ptr<const CodedPlaces> CodedPlacesOf(const pb::Extent& extent) {
 }  // namespace
 
 LocationPtr Locator::Put(InodeState& state, const pb::Extent& extent) {
-  // A late answer may name the shared chunk of which this client writes a copy by now.
+  // Ignore a late answer that names an older chunk. This client may by now be writing a copy of that chunk, made
+  // because a clone or snapshot shares it.
   LocationPtr known = state.locations.Find(extent.index());
   if (known && known->lease && !extent.lease() && known->chunk.value > extent.chunk() &&
       known->version.value > extent.version())
@@ -51,7 +52,9 @@ LocationPtr Locator::Put(InodeState& state, const pb::Extent& extent) {
   return state.locations.Put(extent.index(), std::move(location));
 }
 
-// A chunk's old form stays readable for a while, and a writer that dies after fdatasync has raised no change counter.
+// Where erasure coding is in use, don't trust a location that was fetched without a lease on the file. After a chunk is
+// converted between replicas and coded parts, the old form stays readable for a while, with outdated bytes. The file's
+// change counter may not show that, as when the writer dies after fdatasync.
 LocationPtr Locator::Known(const InodeState& state, uint64_t index) const {
   LocationPtr known = state.locations.Find(index);
   if (!known || !known->unleased || known->lease != 0 || !(core_.has_codes || known->coded)) return known;
@@ -60,7 +63,7 @@ LocationPtr Locator::Known(const InodeState& state, uint64_t index) const {
 
 Task<Result<LocationPtr>> Locator::Find(StatePtr state, uint64_t index) {
   LocationPtr cached = Known(*state, index);
-  if (!cached && state->opens.HasReports()) {  // the answer to the open tells
+  if (!cached && state->opens.HasReports()) {  // the answer to an open in flight may bring the location
     CO_TRY(co_await core_.OpensReported(state, Core::Now() + core_.options.timeout));
     cached = Known(*state, index);
   }
@@ -89,7 +92,9 @@ Task<Status> Locator::Prefetch(StatePtr state, uint64_t first, uint64_t count) {
 }
 
 Task<Status> Locator::Fetch(StatePtr state, uint64_t first, uint64_t count) {
-  if (state->opens.HasReports()) {  // only who has it open may ask, whatever its mode
+  // Wait until the metaserver knows that the file is open. Only then does it give out locations regardless of the
+  // file's mode.
+  if (state->opens.HasReports()) {
     CO_TRY(co_await core_.OpensReported(state, Core::Now() + core_.options.timeout));
   }
   count = std::min<uint64_t>(count, kMaxFetch);
@@ -97,7 +102,8 @@ Task<Status> Locator::Fetch(StatePtr state, uint64_t first, uint64_t count) {
   request.set_inode(state->inode.value);
   request.set_first_index(first);
   request.set_count(static_cast<uint32_t>(count));
-  // Chunks may be given to this very client while the answer is on its way: those stay.
+  // This client may get permission to write some of these chunks while the answer is on its way. Those newer locations
+  // are kept below.
   const uint64_t since = core_.leases.Now();
   Result<pb::GetExtentsResponse> response =
       co_await core_.session.Call<pb::GetExtentsResponse>(pb::GET_EXTENTS, request, state->cred, CallKind::kRead);
@@ -125,7 +131,7 @@ Task<Result<LocationPtr>> Locator::Grant(StatePtr state, uint64_t index, uint32_
   Result<pb::GrantWriteResponse> response =
       co_await core_.session.Call<pb::GrantWriteResponse>(pb::GRANT_WRITE, request, state->cred, CallKind::kMutate);
   if (!response) co_return Fail(std::move(response).error());
-  if (losses != core_.session.losses())  // others may have changed the file since: it is asked for again
+  if (losses != core_.session.losses())  // another client may have changed the file, so the caller must ask again
     co_return Fail(ErrorCode::kSessionEnded, "the lease was lost while a write grant was asked for");
   if (epoch != core_.gate.grant_epoch())
     co_return Fail(ErrorCode::kNotReady, "a snapshot was taken while a write grant was asked for");
@@ -165,9 +171,11 @@ Task<Result<LocationPtr>> Locator::Report(StatePtr state, uint64_t index, Locati
   }
   pb::Extent extent = response->extent();
   extent.set_index(index);
-  // That others have not changed the file since the lease was lost only GRANT_WRITE finds out.
+  // Drop the write grant from this answer if the file's lease was lost: only GRANT_WRITE checks that no other client
+  // has changed the file since. Also drop it if a snapshot was taken meanwhile.
   if (state->lease.expected_change() != 0 || epoch != core_.gate.grant_epoch()) extent.clear_lease();
-  // Closed files are synced too. A snapshot does not pause a client for those, so it would not void the grant.
+  // Drop the write grant unless the metaserver knows that the file is open; syncing a closed file also gets here. A
+  // snapshot does not pause a client for its closed files, so it would not cancel the grant.
   if (!was_known_open || !is_known_open()) extent.clear_lease();
   LocationPtr put = Put(*state, extent);
   co_return put;
@@ -176,14 +184,17 @@ Task<Result<LocationPtr>> Locator::Report(StatePtr state, uint64_t index, Locati
 Task<Status> Locator::Fence(StatePtr state, ChunkWriterPtr writer) {
   auto old = std::make_shared<Location>();
   std::tie(old->chunk, old->version) = *writer->unfenced;
-  // Only after kInterrupted does the metaserver take a new chunk without replicas for no loss.
+  // If a new chunk turns out to have no replicas, the metaserver assumes that data may be lost, unless the reason is
+  // kInterrupted. So give that reason, except if a first write to the chunk was acknowledged and awaits its commit.
   const ErrorCode reason =
       state->uncommitted.HasFirst(writer->index, old->chunk) ? ErrorCode::kCancelled : ErrorCode::kInterrupted;
   Result<LocationPtr> raised = co_await Report(state, writer->index, old, ServerId(), reason, true);
   const ErrorCode code = raised ? ErrorCode::kOk : raised.error().code;
   const bool gone = code == ErrorCode::kStale || code == ErrorCode::kNotFound || code == ErrorCode::kNoReplica;
   if (!raised && !gone) co_return Fail(std::move(raised).error());
-  if (raised) state->locations.DropGrant(writer->index, **raised);  // only GRANT_WRITE clears what is torn
+  // Drop the write grant that came with the answer. The next write must send GRANT_WRITE, which clears any stray bytes
+  // beyond the end of the file.
+  if (raised) state->locations.DropGrant(writer->index, **raised);
   writer->unfenced.reset();
   state->uncommitted.RecordSettled(writer->index);
   co_return Status{};

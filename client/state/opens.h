@@ -10,11 +10,11 @@
 
 namespace shoal::client {
 
-// Counts the opens of one file. With a lease, the client opens a file without asking, and reports the open to the
-// metaserver afterwards. Only read-only opens may stay unreported, and those that are closed soon are never reported.
-// An open must have reached the metaserver before it can be released there, keep an unlinked file alive, or allow
-// fetching chunk locations regardless of the file's mode. Owner: the file's InodeState; used on the engine's event
-// loop.
+// Counts the opens of one file. With a lease, the client may open a file without asking, and report the open to the
+// metaserver afterwards. Only read-only opens may stay unreported, and those that are closed soon are often never
+// reported. An open must have reached the metaserver before it can be released there, keep an unlinked file alive, or
+// allow fetching chunk locations regardless of the file's mode. Owner: the file's InodeState; used on the engine's
+// event loop.
 class Opens {
  public:
   int count() const { return count_; }

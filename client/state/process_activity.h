@@ -10,24 +10,24 @@
 
 namespace shoal::client {
 
-// Remembers what each process has recently written, created and listed. A summary (pb::Remover) is sent with each
-// removal and stored in the trash, so that undelete can tell a program that removes its own temporary files from an `rm
-// -r`. In a mount, Cred::process identifies the calling thread; a library counts as one process. Times are by the
-// metaserver's clock. Owner: Core.
+// Remembers what each process has recently written, created and listed. A summary (pb::Remover) is sent with the
+// process's unlinks and stored in the trash, so that undelete can tell a program that removes its own temporary files
+// from a recursive `rm`. In a mount, Cred::process identifies the calling thread; a library counts as one process.
+// Times are by the metaserver's clock. Owner: Core.
 class ProcessActivity {
  public:
   ProcessActivity();
 
   // Records that the process created a file with the open(2) `flags`. A process that writes files is usually taken to
-  // be cleaning up when it removes others. Output redirections don't count as such writing, since a shell opens them
-  // before it execs `rm`.
+  // be cleaning up when it removes others. Its first two opens don't count as such writing if they look like output
+  // redirections, since a shell opens those before it execs `rm`.
   void Creates(const Cred& cred, int64_t now_ns, int flags, InodeId parent, std::string_view name);
-  // Records that the process created a directory, link or socket, which programs also use as locks. If the process
-  // removes this name later, that counts as its own cleanup. Unlike Creates, this does not affect how its removals of
-  // other names are judged.
+  // Records that the process created a directory, link or special file, which programs also use as locks. If the
+  // process removes this name later, that counts as its own cleanup. Unlike Creates, this does not affect how its
+  // removals of other names are judged.
   void Names(const Cred& cred, int64_t now_ns, InodeId parent, std::string_view name);
   void Opens(const Cred& cred, int64_t now_ns, int flags);
-  void Locks(const Cred& cred, int64_t now_ns);  // records that the process took an exclusive lock
+  void Locks(const Cred& cred, int64_t now_ns);  // records that the process asks for an exclusive lock
   void Unlocks(const Cred& cred);
   void Lists(const Cred& cred, InodeId directory);
   // Fills in `request->remover` with the identity and recent activity of the process that removes the name.

@@ -29,8 +29,8 @@ class QuotaCredit {
 
   QuotaCredit(Session& session, LeaseBook& leases) : session_(session), leases_(leases) {}
 
-  // Returns whether `target` has no quota, or enough of its quota is reserved for this client to cover `amount`. If
-  // not, call Ask. Spend returns the same, and also deducts the amount from the reserve.
+  // Returns whether `target` is known to have no quota, or enough of its quota is reserved for this client to cover
+  // `amount`. If not, call Ask. Spend returns the same, and also deducts the amount from the reserve.
   bool Covers(Target target, Amount amount) const;
   bool Spend(Target target, Amount amount);
   // Returns true if it is known that no per-user or per-group limit applies to the inode.

@@ -162,8 +162,8 @@ void Uncommitted::Attach(Journal* journal, FileRecord& record) {
   mtime_ns_.Attach(record.mtime_ns);
   end_ = applied_end_ = record.applied_end;
   pending_ = HasMtime() || applied_end_ != 0;
-  // The crash journal records only the last user who opened the file. Others may have written too, so also list
-  // kUnknownUser among the writers.
+  // The crash journal records only the last user who opened the file for writing. Others may have written too, so also
+  // list kUnknownUser among the writers.
   if (pending_) editors_ = {static_cast<uint32_t>(record.uid), kUnknownUser};
   kill_set_ids_ = record.kill_set_ids != 0;
   killer_.uid = static_cast<uint32_t>(record.killer_uid);

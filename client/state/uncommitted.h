@@ -30,8 +30,8 @@ struct SentChunk {
 };
 
 // Holds the changes that write(2) has made to a file's size, times and set-id bits, which this client shows at once.
-// COMMIT_WRITE requests, one at a time, report to the metaserver what the chunkservers have applied so far, so a size
-// is never committed before the data below it. Owner: the file's InodeState; used on the engine's event loop.
+// COMMIT_WRITE requests, one at a time, report to the metaserver what the chunkservers have applied so far. Owner: the
+// file's InodeState; used on the engine's event loop.
 class Uncommitted {
  public:
   // ---- the journal ----

@@ -11,7 +11,8 @@ namespace {
 constexpr size_t kWorthCompacting = 4096;
 constexpr size_t kPiecesOfRecord = 256;
 
-// Ranges that do not touch. Adds [begin, end); true if none of it was there.
+// Adds [begin, end) to `ranges` (begin -> end), merging ranges that overlap or touch. Returns true if it overlapped
+// none of them.
 bool AddRange(std::map<uint32_t, uint32_t>& ranges, uint32_t begin, uint32_t end) {
   auto it = ranges.upper_bound(begin);
   if (it != ranges.begin() && std::prev(it)->second >= begin) --it;
@@ -27,7 +28,8 @@ bool AddRange(std::map<uint32_t, uint32_t>& ranges, uint32_t begin, uint32_t end
   return fresh;
 }
 
-// It looks at runs of adjacent pieces, of which large writes make few.
+// Returns whether any two pieces overlap. For speed it first merges consecutive adjacent pieces, of which large writes
+// make many.
 bool AnyOverlap(const std::vector<UnstableWrites::Piece>& pieces) {
   std::map<uint32_t, uint32_t> runs;
   for (size_t i = 0; i < pieces.size();) {
@@ -105,7 +107,8 @@ void UnstableWrites::Replace(std::vector<Piece> pieces) {
 
 // ---- the journal ----
 
-// The oldest first, here and in Replace: alone it would describe bytes that were overwritten.
+// Frees the crash journal's records oldest first, as Replace does. If a crash left an old record without the newer
+// ones, it would describe bytes that have been overwritten.
 UnstableWrites::~UnstableWrites() {
   total_ -= pieces_.size();
   for (JournalEntry& entry : records_) entry.Reset();
@@ -137,7 +140,7 @@ void UnstableWrites::Inherit(JournalEntry entry) {
   pieces_.insert(pieces_.end(), recorded, recorded + record.count);
   total_ += record.count;
   if (records_.empty() || record.since < since_.value) since_ = TxnId(record.since);
-  mixed_ = true;  // the version is not known
+  mixed_ = true;  // the journal does not record the chunk version of these writes
   records_.push_back(std::move(entry));
 }
 

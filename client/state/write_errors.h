@@ -11,9 +11,9 @@
 namespace shoal::client {
 
 // Remembers a file's write-back errors. Data is written out after write(2) has returned, so there may be no caller to
-// take the error. Each file handle that was open at the time reports it once. If none was open, the next writable
-// handle does. Each handle stores the error count up to which it has reported (`place` below). Owner: the file's
-// InodeState; used on the engine's event loop.
+// take the error. Each file handle that was open at the time reports it once. So does a writable handle that is opened
+// before any has reported it. Each handle stores the error count up to which it has reported (`place` below). Owner:
+// the file's InodeState; used on the engine's event loop.
 class WriteErrors {
  public:
   void Attach(FileRecord& record) {

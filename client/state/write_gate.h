@@ -6,14 +6,15 @@
 namespace shoal::client {
 
 // The current phase of pausing writes for a snapshot. WritePause (client/ops/write_pause.h) sets it, and the code that
-// writes checks it. Owner: Core; used on the engine's event loop.
+// writes checks it. The gate is also closed while this process takes over a mount. Owner: Core; used on the engine's
+// event loop.
 class WriteGate {
  public:
   enum class Phase {
     kOpen,
     kDraining,  // no buffering: a write returns only when the chunkservers have it
     kClosing,   // new writes wait, and no change is reported as done before the metaserver has answered
-    kClosed,    // all writes are committed, and nothing is sent to chunkservers
+    kClosed,    // no write is sent to chunkservers; those that the snapshot must include are committed
   };
 
   explicit WriteGate(EventLoop& loop) : changed_(loop) {}

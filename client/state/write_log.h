@@ -10,8 +10,8 @@ namespace shoal::client {
 
 // Holds the journal records of writes to one chunk. After a crash, the process that takes over the mount repeats all
 // remaining records in order, applied or not. That gives the right bytes only if no record is freed before an older one
-// of the same chunk. Owner: first a ChunkWriter, then the last WriteOp that carries any of the bytes. Used on the
-// engine's event loop.
+// of the same chunk. Owner: first a ChunkWriter, then the last WriteOp that carries any of the bytes. HeldPages has one
+// too, for a whole file. Used on the engine's event loop.
 class WriteLog {
  public:
   // Records in `journal` a write of `bytes` at file offset `offset`.

@@ -8,13 +8,15 @@ namespace shoal::client {
 namespace {
 
 constexpr Duration kSyncChunkTry = 10s;
-constexpr int kSyncRounds = 8;              // that brought nothing new
-constexpr size_t kMaxToldSynced = 200'000;  // chunks, in one message; of others a later fsync may hear again
+constexpr int kSyncRounds = 8;  // fsync fails with kBusy after this many rounds without progress
+// The most synced chunks that one FSYNC reports. The metaserver may ask a later fsync to sync the others again.
+constexpr size_t kMaxToldSynced = 200'000;
 
-// Whether the metaserver knows all that an fdatasync is about.
+// Returns whether only timestamps remain to be committed to the metaserver, which fdatasync need not do.
 bool OnlyTimesLeft(const InodeState& state) { return state.uncommitted.OnlyTimes(state.attr.size); }
 
-// Whether what is on its way goes into blocks that the metaserver knows to be written, under grants that are here.
+// Returns whether the pending writes only overwrite: they don't extend the file, and go to chunks that already hold
+// data and that this client has permission to write.
 bool OnlyOverwrites(const InodeState& state) {
   if (state.HoldsBack() || !OnlyTimesLeft(state) || state.uncommitted.end() > state.attr.size) return false;
   return std::ranges::all_of(state.writers, [&](const auto& entry) {
@@ -23,7 +25,8 @@ bool OnlyOverwrites(const InodeState& state) {
   });
 }
 
-// Whether there is something to send, and one round of requests makes all that was written durable.
+// Returns whether there are writes to send, and sending them with the sync flag will make all the file's writes durable
+// without a separate sync request.
 bool SyncsInOneRound(const InodeState& state) {
   return !state.writers.AllIdle() && std::ranges::all_of(state.writers, [](const auto& entry) {
     const ChunkWriter& chunk = *entry.second;
@@ -31,7 +34,7 @@ bool SyncsInOneRound(const InodeState& state) {
   });
 }
 
-// Whether no write has filled a hole, so that the file takes as many blocks as the metaserver knows.
+// Returns true if no write has filled a hole, so that the metaserver's count of the file's blocks is still right.
 bool HasSameBlocks(const InodeState& state) {
   return std::ranges::all_of(state.uncommitted.sent(), [&](const auto& entry) {
     const SentChunk& sent = entry.second;
@@ -40,9 +43,9 @@ bool HasSameBlocks(const InodeState& state) {
   });
 }
 
-// Whether FSYNC would have nothing to do for an fdatasync: nobody else has written since the last one, nothing was
-// cloned into the file, its log has nothing new, and no write was acknowledged unsynced, so that a power cut could have
-// taken it.
+// Returns whether an fdatasync can skip the FSYNC request to the metaserver. That requires that no other client has
+// written since the last FSYNC, nothing was cloned into the file, the metaserver's log is durable, and the pending
+// writes only overwrite. Also, no write may have been acknowledged unsynced, since a power cut could have lost it.
 bool NeedsNoMetaserver(const Core& core, const InodeState& state) {
   return state.alone_since && core.leases.OwnedSince(state.inode, state.alone_since) &&
          core.leases.DataTerm(state.inode) <= state.alone_since && core.session.IsAllDurable() &&
@@ -79,7 +82,8 @@ Task<void> Fsync::AskBeside(StatePtr state, bool times, std::shared_ptr<OneShot<
   if (commit) {
     OneShot<TxnId>& shot = *commit;
     const TxnId committed = co_await shot;
-    // Another thread's close may have committed more meanwhile.
+    // Fail if FSYNC did not make the commit durable, or a later one that another thread's close may have sent
+    // meanwhile.
     if (asked && durable < std::max(committed, state->committed))
       asked = Fail(ErrorCode::kBusy, "FSYNC has overtaken the commit");
   }
@@ -94,8 +98,8 @@ Task<Status> Fsync::Sync(StatePtr state, bool data_only) {
         NeedsNoMetaserver(core_, *state))
       co_return Status{};
   }
-  // Overwritten blocks change nothing that the metaserver knows but the times: it is asked while the chains are at
-  // work. New times on old bytes, which a failed write leaves, do no harm.
+  // An overwrite changes no metadata except the times, so send FSYNC to the metaserver while the chunkservers are still
+  // writing. If the write then fails, the file has new times and old bytes, which is harmless.
   std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> beside;
   if (OnlyOverwrites(*state) && (data_only || (SyncsInOneRound(*state) && core_.leases.Own(state->inode)))) {
     beside = std::make_shared<OneShot<Result<pb::FsyncResponse>>>(core_.loop);
@@ -118,9 +122,10 @@ Task<Status> Fsync::Sync(StatePtr state, bool data_only) {
 Task<Status> Fsync::Stabilize(StatePtr state) {
   CO_TRY(co_await SyncLate(state, false));
   if (!state->writers.HasUnstable()) co_return Status{};
-  // A chunk has got a new version since it was written.
+  // The writes may have been lost in spite of the sync, because their chunk's version has risen since. Ask the
+  // metaserver when the last power cut may have been, and check the writes from before it.
   CO_TRY_ASSIGN(const pb::FsyncResponse answer, co_await Ask(state, true, {}));
-  if (answer.doubt_txn() == 0) co_return Status{};  // an older metaserver tells it only when no chunks remain
+  if (answer.doubt_txn() == 0) co_return Status{};  // an older metaserver omits it while chunks remain to be synced
   co_return co_await losses_.CheckFile(state, TxnId(answer.doubt_txn()), false);
 }
 
@@ -129,8 +134,9 @@ Task<void> Fsync::CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> c
   committed->Set(state->committed);
 }
 
-// The size, and what others have written. FSYNC does not wait for the answer to the commit, since it is nearly always
-// executed behind it; their transactions tell, and else it is sent again.
+// Commits the file's size, syncs the chunks that other clients have written, and makes the metadata durable. FSYNC is
+// sent without waiting for the commit's answer, since it nearly always executes after the commit. If their transaction
+// numbers show that it did not, FSYNC is sent again.
 Task<Status> Fsync::Finish(StatePtr state, bool data_only, uint64_t errors) {
   std::shared_ptr<OneShot<TxnId>> commit;
   const bool commits = !data_only || !OnlyTimesLeft(*state);
@@ -159,7 +165,8 @@ Task<Status> Fsync::Finish(StatePtr state, bool data_only, uint64_t errors) {
     if (response->remaining_size() == 0 && durable >= committed)
       co_return co_await losses_.CheckFile(state, TxnId(response->doubt_txn()));
     if (state->lease.epoch() == epoch && told.size() < kMaxToldSynced) state->synced.insert(told.begin(), told.end());
-    // All at once: later a writer may have got a copy in the place of a shared chunk.
+    // Cache all these locations before suspending. Meanwhile a write might replace a shared chunk with a copy, whose
+    // location the older answer must not overwrite.
     Locations remaining;
     for (const pb::Extent& extent : response->remaining()) remaining[extent.index()] = locator_.Put(*state, extent);
     for (const auto& [index, location] : remaining) {
@@ -167,12 +174,12 @@ Task<Status> Fsync::Finish(StatePtr state, bool data_only, uint64_t errors) {
       if (!synced) co_return Fail(std::move(synced).error());
       state->synced.insert(location->chunk);
     }
-    if (state->synced.size() <= told.size()) ++in_vain;  // an answer names some of the chunks, where there are many
+    // Count only rounds without progress: if many chunks need syncing, each answer lists only some of them.
+    if (state->synced.size() <= told.size()) ++in_vain;
   }
   co_return Fail(ErrorCode::kBusy, "the file is being written faster than it can be synced");
 }
 
-// Chunks whose last write went out without the flag.
 Task<Status> Fsync::SyncLate(StatePtr state, bool tell) {
   std::vector<std::pair<ChunkWriterPtr, uint64_t>> unsynced;
   for (const auto& [index, chunk] : state->writers) {
@@ -195,11 +202,12 @@ Task<Status> Fsync::SyncLate(StatePtr state, bool tell) {
   co_return Status{};
 }
 
-// Every replica has what it was given on its disk, or is no replica any more. The location it was done at.
+// Syncs chunk `index` on all its replicas. If one fails, has the metaserver recover the chunk, which may exclude that
+// replica, and retries until the timeout. Returns the location at which the chunk is synced.
 Task<Result<LocationPtr>> Fsync::SyncReplicas(StatePtr state, uint64_t index, LocationPtr location) {
   SteadyTime deadline = Core::Now() + core_.options.timeout;
   for (;;) {
-    if (location->coded) co_return location;  // parts are synced before they count
+    if (location->coded) co_return location;  // an erasure-coded chunk's parts are synced before use
     std::vector<Status> results(location->replicas.size());
     size_t left = results.size();
     WaitList done(core_.loop);
@@ -214,24 +222,27 @@ Task<Result<LocationPtr>> Fsync::SyncReplicas(StatePtr state, uint64_t index, Lo
     if (core_.stopping || Core::Now() >= deadline) co_return Fail(error);
     ServerId blamed = bad < results.size() ? location->replicas[bad].server : ServerId{};
     Result<LocationPtr> again = Fail(error);
-    if (error.code == ErrorCode::kLeaseLapsed && !location->pass.empty()) {  // it may be this client's pass
+    // The error may mean that this client's access token for the chunk has expired, so fetch a new one and retry.
+    if (error.code == ErrorCode::kLeaseLapsed && !location->pass.empty()) {
       again = co_await locator_.Refetch(state, index);
       if (again && (*again)->chunk == location->chunk && (*again)->pass != location->pass) {
         location = *again;
         continue;
       }
     }
-    // It may have been coded since, and a report would thaw it.
+    // Refetch the location if it may be outdated, before reporting a failure. The chunk may have been erasure-coded
+    // since, and a report would turn it back into replicas.
     bool old = error.code == ErrorCode::kVersionMismatch || (core_.has_codes && location->lease == 0);
     if (old) again = co_await locator_.Refetch(state, index);
-    // Not our place that is old: the replica.
+    // Report the failure unless the refetched location differs. If it is the same, the replica is at fault.
     bool report = !old || (again && (*again)->chunk == location->chunk && (*again)->version == location->version);
     if (report) {
       again = co_await locator_.Report(state, index, location, blamed, error.code, true);
     }
     if (!again) co_return Fail(std::move(again).error());
-    if (!(*again)->chunk) co_return location;  // cut off meanwhile
-    // A new version has everything of the one before on the disks: who can't be reached from here need not be asked.
+    if (!(*again)->chunk) co_return location;  // the chunk was truncated away meanwhile
+    // A recovery syncs all data before it raises the chunk's version. So if the version has risen, don't retry the
+    // replicas that this client can't reach.
     const bool unreached =
         std::ranges::all_of(results, [](const Status& s) { return s || s.error().code == ErrorCode::kUnavailable; });
     if (unreached && (*again)->version > location->version) co_return *again;

@@ -8,11 +8,11 @@
 
 namespace shoal::client {
 
-// Implements fsync. This client's buffered writes are sent with a flag that makes the chunkservers sync them at once.
-// For other clients' writes, the metaserver lists the chunks that need a sync.
+// Implements fsync. This client's last buffered write to each chunk is sent with a flag that makes the chunkservers
+// sync the chunk at once. For other clients' writes, the metaserver lists the chunks that need a sync.
 //
-// Owner: EngineImpl; runs on its event loop. Errors: those of flushing, the metaserver's, kIo if all replicas have lost
-// some bytes, kBusy if the file is written faster than it can be synced.
+// Owner: EngineImpl; runs on its event loop. Errors: those of flushing, the metaserver's and the chunkservers', kIo if
+// all replicas have lost some bytes, kBusy if the file is written faster than it can be synced.
 class Fsync {
  public:
   Fsync(Core& core, Locator& locator, Writer& writer, LossCheck& losses)

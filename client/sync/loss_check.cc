@@ -11,7 +11,7 @@
 namespace shoal::client {
 namespace {
 
-// Attempts to read back and verify a chunk that is being written meanwhile. After that, the check fails with kBusy.
+// How often to try to read back and verify a chunk that is being written meanwhile. Then the check fails with kBusy.
 constexpr int kCompareRounds = 5;
 
 // Splits the byte ranges at multiples of kMaxIo, so that each can be read with one request. Only ranges that were

@@ -85,7 +85,7 @@ Task<Status> OwnSync::Round(InodeId root) {
   co_return result;
 }
 
-// Syncs the whole cluster. A SYNC_ALL request names no file, so any client may send it, whatever its key permits.
+// Syncs the whole cluster. This SYNC_ALL request names no file, so any client may send it, whatever its key permits.
 Task<Status> OwnSync::SyncCluster() {
   const Cred anybody;
   in_sync_all_ = true;

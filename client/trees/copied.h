@@ -30,7 +30,7 @@ struct Attributes {
 
 // Which of the original's attributes a copy gets.
 enum class Keep {
-  kAll,  // all attributes; the copy fails if one can't be set
+  kAll,  // all attributes except the flags of chattr; the copy fails if one can't be set
   // As `cp -a`: the owner, group and extended attributes are copied as far as the caller may set them. Settings of S3
   // buckets and volumes (IsPinnedXattr) are left out.
   kPermitted,
@@ -45,8 +45,9 @@ struct AttributeStep {
   std::string name, value;
 };
 
-// Returns the calls that give `copy` the attributes of `original`, except the flags of chattr. They are ordered so that
-// no intermediate state gives access to a user who has access to neither `original` nor `copy`.
+// Returns the calls that give `copy` the attributes of `original`, except the flags of chattr. The owner is set before
+// the ACLs, and the mode last. So a new copy, which starts private, stays so until it gets the original's permissions.
+// If the group changes, it first loses the rights that the original does not give it.
 std::vector<AttributeStep> StepsToCopy(const Attributes& original, const Attributes& copy, const Cred& caller,
                                        Keep keep, bool with_times = true);
 

@@ -35,7 +35,8 @@ struct CopyOptions {
 class CopyListener {
  public:
   virtual ~CopyListener() = default;
-  // Reports that `path` could not be copied. The error's message is a whole sentence.
+  // Reports that `path` could not be copied. The error's message is a whole sentence, unless the tree has bare errors
+  // (FileTree::HasBareErrors).
   virtual void Failed(const std::string& path, const Error& error) = 0;
   virtual void Copied(const Where& /*from*/, const Where& /*to*/) {}
   // Called for each entry `source` of a listed directory before it is copied, on the thread that owns the Copier.
@@ -49,14 +50,15 @@ class CopyListener {
 struct CopyProgress {
   uint64_t found_files = 0, found_bytes = 0;
   bool found_all = false;
-  uint64_t files = 0, bytes = 0;                // copied by this run, not counting an earlier, interrupted one
-  uint64_t files_before = 0, bytes_before = 0;  // copied by an earlier, interrupted run
-  uint64_t directories = 0;                     // created by this run, not counting an earlier, interrupted one
+  uint64_t files = 0, bytes = 0;  // copied by this run, not counting an earlier, interrupted one
+  // Copied by an earlier, interrupted run; the bytes also count a file's further hard links.
+  uint64_t files_before = 0, bytes_before = 0;
+  uint64_t directories = 0;  // created by this run, not counting an earlier, interrupted one
 };
 
 // Copies files and trees as `cp -a` does (client/trees/copied.h). A file is written under a temporary name, and renamed
-// once it is complete, has been compared with the original, and has its attributes. After an error the Copier goes on
-// with the other files. copier.cc decides what goes where; copier_work.cc copies.
+// once it is complete, has been verified if the options say so, and has its attributes. After an error the Copier goes
+// on with the other files. copier.cc decides what goes where; copier_work.cc copies.
 //
 // One thread owns the Copier and calls all functions except progress(). Errors go to the listener. Copying ends early
 // once `stop` is set.
@@ -73,8 +75,9 @@ class Copier {
          const std::atomic<bool>& stop);
   ~Copier();
 
-  // Starts copying `source` to `target`; files may still be in progress on return. Returns false if it has reported an
-  // error to the listener, or the existing target is to be kept.
+  // Starts copying `source` to `target`; files may still be in progress on return. Returns false if it does not begin:
+  // it has reported an error about `source` itself to the listener, the existing target is to be kept, or `stop` is
+  // set.
   bool Copy(const Node& source, const Target& target);
   // Copies the entries of the directory `source` into the existing `directory`.
   void CopyContents(const Node& source, const std::shared_ptr<const Node>& directory);
@@ -116,7 +119,7 @@ class Copier {
   // The first copy of a file with several hard links. The other names are linked to it.
   struct First {
     Target target;
-    std::optional<Node> copy;  // set by a worker thread once the copy is complete
+    std::optional<Node> copy;  // set once the copy is complete
   };
   // A further name of a file with several hard links, to be made as a link to the file's first copy.
   struct Name {
@@ -146,7 +149,7 @@ class Copier {
   Where From(const Node& source) const { return {&from_, source.path}; }
   Where To(const Target& target) const { return {&to_, target.Path()}; }
 
-  // These four run on the worker threads, and return the node of the copy.
+  // These four return the node of the copy. They run on the worker threads, except when MakeLink has to copy a file.
   std::optional<Node> CopyNow(const Node& source, const Target& target);
   std::optional<Node> CheckCopy(Node source, Node there, const Target& target);
   Result<Node> CopyFile(Node source, const Target& target);
@@ -187,7 +190,8 @@ class Copier {
 
   std::atomic<uint64_t> found_files_{0}, found_bytes_{0}, made_directories_{0};
   std::atomic<uint64_t> files_{0}, moved_{0};  // files and bytes copied by this run, not by an earlier, interrupted one
-  std::atomic<uint64_t> files_before_{0}, bytes_before_{0};  // copied by an earlier, interrupted run
+  // Copied by an earlier, interrupted run; the bytes also count a file's further hard links.
+  std::atomic<uint64_t> files_before_{0}, bytes_before_{0};
   std::atomic<bool> found_all_{false}, unfinished_{false};
   WorkQueue pool_;
 };

@@ -50,7 +50,8 @@ class CopyCall : public CopyListener, public std::enable_shared_from_this<CopyCa
 };
 
 // Returns the call that moves by copying, for FileSystem::Move after a rename has failed with kCrossDevice. If its
-// Call() fails, `to` was not made. Otherwise work().failures lists what could not be removed from `from`.
+// Call() succeeds, work().failures lists what could not be removed from `from`. If it fails, `to` was not made, unless
+// the call was cancelled or the answer to the final rename was lost.
 std::shared_ptr<CopyCall> MakeMove(std::shared_ptr<api_internal::Shared> shared, Spot from, Spot to, bool replace);
 
 }  // namespace shoal::trees

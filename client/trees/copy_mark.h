@@ -9,11 +9,12 @@
 
 namespace shoal::trees {
 
-// A marker file ".shoal-cp-..." beside the copies, which exists from the start of a command until it has copied
-// everything. Its name is a hash of the sources and the target. So if the same command finds it, an earlier run was
-// interrupted, and files changed since it was made count as that run's work. A run locks the marker, so a second run
-// waits for one that is still alive. The marker contains FileTree::Epoch, a text that changes with a power cut. If that
-// differs now, the earlier run's data may be lost, although its names and sizes are there.
+// A marker file ".shoal-cp-..." beside the copies, which exists from the start of a long copy until it has finished.
+// Its name is a hash of the sources and the target. So if the same command finds it, an earlier run was interrupted.
+// Files changed since the marker was made count as that run's work if they have their source's size and mtime. A run
+// locks the marker, so a second run waits for one that is still alive. The marker contains FileTree::Epoch, a text that
+// changes with a power cut. If that differs now, the earlier run's data may be lost, although its names and sizes are
+// there.
 //
 // The temporary names of files being copied begin with the marker's name. Owner: the command. Const functions may be
 // called on any thread.

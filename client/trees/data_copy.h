@@ -20,8 +20,9 @@ inline bool MayPass(const Error& error) {
 uint64_t SameUntil(OpenFile& one, OpenFile& other, uint64_t size, const std::atomic<bool>& stop);
 
 // Copies a file in segments of 64 MiB. With `verify`, each is read back and compared before the next one begins, so
-// that an interrupted copy is correct except for its last segment. For one thread. Errors: I/O errors, with the path in
-// the message; kCorrupt if the copy differs; kCancelled once `stop` is set.
+// that an interrupted copy is correct except for its last segment. A segment that the chunkservers copy among
+// themselves is not read back, since they compare checksums. For one thread. Errors: I/O errors, with the path in the
+// message; kCorrupt if the copy differs; kCancelled once `stop` is set.
 class DataCopy {
  public:
   static constexpr uint64_t kSegment = 64 << 20;

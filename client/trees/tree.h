@@ -61,15 +61,16 @@ class OpenFile {
   // only holes follow.
   virtual Result<uint64_t> FindData(uint64_t offset, uint64_t size) = 0;
   virtual Result<client::Attr> Stat() = 0;
-  // Writes out buffered data, so that others can read it.
+  // Sends any buffered writes to the servers, and returns an error if a write has failed. Does not sync them.
   virtual Status Flush() = 0;
   // Takes the exclusive lock of flock(2), until Close. Returns false if somebody else has it and `wait` is not set.
   virtual Result<bool> Lock(bool wait) = 0;
   virtual Status Close() = 0;
 };
 
-// A file system, either a cluster or this machine's. Names are arbitrary bytes, and only Find follows symbolic links.
-// Any thread may call any function. Errors: codes of common/base/result.h, which Why() words as the coreutils do.
+// A file system, either a cluster or this machine's. Names are arbitrary bytes. Find can follow a final symbolic link;
+// Child does not. Any thread may call any function. Errors: codes of common/base/result.h, which Why() words as the
+// coreutils do.
 class FileTree {
  public:
   // The result of Create. `made` is true if the file did not exist before.
@@ -131,8 +132,8 @@ class FileTree {
                                               const Node& /*node*/, uint64_t* /*removed*/) {
     return Fail(ErrorCode::kNotSupported);
   }
-  // Moves by copying, where Rename fails with kCrossDevice. An error means that the new name was not made. Otherwise
-  // returns what could not be removed from the old place.
+  // Moves by copying, where Rename fails with kCrossDevice. Returns what could not be removed from the old place. After
+  // an error the new name was not made, unless the move was cancelled or the answer to its final rename was lost.
   virtual Result<std::vector<Left>> MoveAcross(const Node& /*directory*/, const std::string& /*name*/,
                                                const Node& /*new_directory*/, const std::string& /*new_name*/,
                                                bool /*replace*/) {
@@ -146,7 +147,7 @@ class FileTree {
   // Returns the usage below a directory from its quota's counters, or nullopt if the caller has to walk the tree
   // instead.
   virtual std::optional<Counted> CountedBelow(const Node& /*directory*/) { return std::nullopt; }
-  // Sets owner, mode and times. A file system that has no modes ignores them.
+  // Sets owner, mode and times. A file system that has no modes ignores the mode.
   virtual Status SetAttr(const Node& node, const client::AttrChange& change) = 0;
   // Returns the extended attributes, including ACLs, sorted by name. The list is empty where they are not supported.
   virtual Result<Xattrs> ReadXattrs(const Node& node) = 0;

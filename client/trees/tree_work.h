@@ -93,7 +93,7 @@ Task<Status> RemoveTree(Shared* shared, InodeId parent, std::string name, client
 // Makes `to` share all chunks of `from`. Requires that `to` is not longer than `from`. With `restores`, for a restore
 // from a snapshot, `to` also gets the replica count and storage policy of `from`, unless `from` only inherited them.
 Task<Status> CloneBytes(Shared& shared, client::Opened& from, client::Handle& to, Work& work, bool restores = false);
-// Makes a link, device, FIFO or socket like `from`, without its attributes.
+// Makes a symbolic link, device, FIFO or socket like `from`, without its attributes.
 Task<Result<client::Attr>> MakeSpecialLike(client::Engine& engine, const client::Cred& cred, client::Attr from,
                                            InodeId parent, std::string name);
 

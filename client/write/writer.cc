@@ -12,7 +12,8 @@ namespace {
 constexpr Duration kStuckAfter = 2s;
 constexpr size_t kFilesInReserve = 16;
 
-// One for each part of a segment within one block. No such part lies in two pieces of the payload.
+// Returns one checksum for each part of a segment that lies within one block. Requires that no such part spans two
+// buffers of `payload`.
 std::vector<uint64_t> ChecksumsOf(const std::vector<std::pair<uint32_t, uint32_t>>& segments, const Payload& payload) {
   std::vector<uint64_t> sums;
   auto piece = payload.begin();
@@ -38,7 +39,7 @@ Task<void> AddChecksums(LoopPool* workers, StatePtr state, WriteOpPtr op) {
 
 }  // namespace
 
-// ---- gathering ----
+// ---- buffering ----
 
 void Writer::Add(const StatePtr& state, uint64_t offset, const Buffer& data) {
   ++state->data_epoch;
@@ -73,7 +74,9 @@ void Writer::Inherit(Journal::Inherited record) {
   writer->log.Adopt(std::move(record.entry), std::move(record.bytes));
 }
 
-// Most of the log was overwritten or is on its way, and the gathered bytes may not run out for long.
+// Rewrites the chunk's records in the crash journal, from just the bytes that are still buffered. This frees records
+// whose bytes were overwritten or already sent. They would otherwise stay until the buffer is empty, which may take
+// long.
 void Writer::RecordAnew(InodeId inode, ChunkWriter& writer) {
   WriteLog old;
   writer.log.MoveTo(writer.queue.empty() ? old : writer.queue.back()->log);
@@ -100,7 +103,7 @@ WriteOpPtr Writer::AddCopy(const StatePtr& state, uint64_t index, uint32_t begin
   ++state->data_epoch;
   core_.to_write.insert(state);
   const ChunkWriterPtr writer = state->writers.Get(index);
-  Cut(state, writer, true);  // what was written before comes before it
+  Cut(state, writer, true);  // queue the buffered writes first, so that the copy is applied after them
   auto op = std::make_shared<WriteOp>();
   const auto length = static_cast<uint32_t>(checksums.size() * kBlockSize);
   op->segments.emplace_back(begin, length);
@@ -129,7 +132,8 @@ bool Writer::HasUsedShare(const InodeState& state, uint64_t offset) const {
   return writer && writer->queue.size() > 1 && writer->bytes() >= memory / sending_;
 }
 
-// A file whose servers are away can fill the whole memory. Meanwhile other files share half as much again.
+// Returns whether a write may exceed the write buffer's limit. A file whose servers don't answer can fill the whole
+// buffer. So while a write is stuck, files with little pending data share an extra 50%.
 bool Writer::MayUseReserve(const InodeState& state, size_t bytes) const {
   const size_t memory = core_.options.write_memory, reserve = memory / 2;
   return any_stuck_ && core_.dirty_bytes + bytes <= memory + std::max(reserve, bytes) &&
@@ -144,7 +148,7 @@ bool Writer::IsStuck(const ChunkWriter& writer, SteadyTime now) const {
 Task<Status> Writer::MakeRoom(StatePtr file, size_t bytes) {
   while (!HasRoom(*file, bytes)) {
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
-    // Everything goes: the memory is used up, whoever used it.
+    // The write buffer is shared by all files, so send the buffered writes of all of them.
     std::vector<StatePtr> all(core_.to_write.begin(), core_.to_write.end());
     for (const StatePtr& state : all) Push(state);
     if (!HasRoom(*file, bytes)) co_await core_.room.Wait();
@@ -174,14 +178,15 @@ WriteOpPtr Writer::MakeOp(WriteBatch batch) {
     op->end = piece.offset + length;
     op->payload.push_back(std::move(piece.bytes));
   }
-  // A block whose bytes lie in several pieces has one checksum: they are brought together.
+  // A block has one checksum, so if its bytes lie in several buffers, copy the payload into a single buffer.
   bool split = false;
   for (size_t i = 1; i < batch.pieces.size(); ++i) {
     split |= batch.pieces[i].offset % kBlockSize != 0 &&
              batch.pieces[i - 1].offset + op->payload[i - 1].size() == batch.pieces[i].offset;
   }
   if (split) op->payload = {Flatten(op->payload)};
-  if (!core_.workers.Suits(op->bytes)) op->checksums = ChecksumsOf(op->segments, op->payload);  // else by Enqueue
+  // For a large payload, Enqueue has a worker thread compute the checksums instead.
+  if (!core_.workers.Suits(op->bytes)) op->checksums = ChecksumsOf(op->segments, op->payload);
   return op;
 }
 
@@ -204,10 +209,10 @@ void Writer::Cut(const StatePtr& state, const ChunkWriterPtr& writer, bool all) 
 void Writer::Push(const StatePtr& state, bool sync) {
   for (const ChunkWriterPtr& writer : state->writers.All()) {
     if (sync && !writer->gather.empty()) {
-      // The last request is made last: it gets the flag before it is sent.
+      // Queue all requests before sending any, so that the last one can still get the sync flag.
       std::vector<WriteBatch> batches;
       while (!writer->gather.empty()) batches.push_back(writer->gather.Take());
-      bool was_running = std::exchange(writer->running, true);  // nothing is sent while they are made
+      bool was_running = std::exchange(writer->running, true);  // keeps Enqueue from starting to send
       for (WriteBatch& batch : batches) Enqueue(state, writer, MakeOp(std::move(batch)));
       writer->queue.back()->sync = true;
       writer->log.MoveTo(writer->queue.back()->log);
@@ -255,7 +260,7 @@ Task<Status> Writer::PutThrough(StatePtr state, uint64_t since) {
   for (const WriteOpPtr& op : ops) op->awaited = true;
   Status status = co_await AllArrived(state, &ops);
   if (status) co_return status;
-  // The file is no longer than it was.
+  // The write failed, so undo its extension of the file's size, once no commit is in flight.
   while (state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
   state->uncommitted.TakeBack(state->writers.written_end());
   co_return status;

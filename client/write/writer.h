@@ -1,4 +1,4 @@
-// Writer: the way of written bytes to the chunkservers, and of their size to the metaserver.
+// Writer: sends written bytes to the chunkservers, and the resulting file size to the metaserver.
 #pragma once
 
 #include "client/state/core.h"
@@ -6,77 +6,90 @@
 
 namespace shoal::client {
 
-// Gathers what is written, cuts it into requests of up to 1 MiB, sends several of a chunk at once to the head of
-// its chain, in order, and sends those without an answer again, in order, when a chain has failed and the metaserver
-// has raised the chunk's version. What the chains have acknowledged is then committed to the metaserver.
+// Buffers writes, cuts them into requests of up to 1 MiB, and sends several requests per chunk at a time, in order, to
+// the first replica of the chunk's write chain. After a failure it resends the unanswered requests in order, if
+// necessary after the metaserver has recovered the chunk. Writes that the replicas have acknowledged are then committed
+// to the metaserver, which records the file's new size.
 //
-// Owner: EngineImpl; lives on its loop. Errors of the background work go to the inode (InodeState::errors); the
-// functions here that return a status fail with kCancelled when the engine stops.
+// Owner: EngineImpl; runs on its event loop. Errors of background work are stored in InodeState::errors. The functions
+// that return a status fail with kCancelled when the engine stops.
 class Writer {
  public:
-  static constexpr int kNoSpaceRounds =
-      14;  // with growing pauses: about four seconds, in which deleting files makes room
+  // How often a buffered write is retried for lack of space. With growing pauses that takes about four seconds, in
+  // which deleting files may make room.
+  static constexpr int kNoSpaceRounds = 14;
 
   Writer(Core& core, Locator& locator) : core_(core), locator_(locator), turns_(core.loop) {}
 
-  // Whether `bytes` more may be gathered now (always true when nothing is dirty).
+  // Returns whether the write buffer has room for `bytes` more bytes. An empty buffer has room for any write.
   bool HasRoom(const InodeState& state, size_t bytes) const {
     return core_.dirty_bytes == 0 || core_.dirty_bytes + bytes <= core_.options.write_memory ||
            MayUseReserve(state, bytes);
   }
-  // Whether a write at `offset` must wait for the file's progress, since its chunk holds its share of the memory. A
-  // replica takes one write at a time, so a disk's queue is only as deep as there are chunks with data.
+  // Returns whether a write at `offset` must wait because its chunk already uses its share of the write buffer. The
+  // buffer is shared out because a replica applies one write at a time, so only writes to several chunks fill a disk's
+  // queue.
   bool HasUsedShare(const InodeState& state, uint64_t offset) const;
-  // Starts writing out, and waits until there is room.
+  // Starts sending the buffered writes of all files, and waits until the write buffer has room for `bytes` more bytes.
   Task<Status> MakeRoom(StatePtr file, size_t bytes);
 
-  // Takes the bytes (which may cross chunks). The caller has seen to room and to `writes_blocked`.
+  // Buffers a write of `data` at file offset `offset`; it may span chunks. The caller must have checked that the buffer
+  // has room and that `state->writes_blocked` is false.
   void Add(const StatePtr& state, uint64_t offset, const Buffer& data);
-  // The same for a predecessor's WriteRecord. Nothing is sent before the next Push.
+  // Buffers a write from the crash journal of the mount's previous process. This call sends nothing.
   void Inherit(Journal::Inherited record);
-  // [begin, end) of one chunk becomes zeros. Nothing may be gathered there (Settle before).
+  // Queues a write of zeros to [begin, end) of chunk `index`. Requires that no writes are buffered there, so call
+  // Settle first.
   void AddZeros(const StatePtr& state, uint64_t index, uint32_t begin, uint32_t end);
-  // Blocks of one chunk, from `begin` on, get those of another, which has these checksums; at most kMaxIo. The caller
-  // looks at `refused` and `failure` when the chunk is settled.
+  // Queues a server-side copy of at most kMaxIo bytes from `source` to offset `begin` of chunk `index`. `checksums` has
+  // the expected checksum of each source block. After SettleChunk, the caller must check the result's `refused` and
+  // `failure`.
   WriteOpPtr AddCopy(const StatePtr& state, uint64_t index, uint32_t begin, CopySource source,
                      std::vector<uint64_t> checksums);
-  // The file shall be at least this long, though nothing was written there.
+  // Extends the file to at least `size` bytes without writing data. The next commit reports that to the metaserver.
   void Extend(const StatePtr& state, uint64_t size);
 
-  // Starts sending everything gathered; with `sync`, the last request of each chunk makes it durable.
+  // Starts sending the file's buffered writes. With `sync`, each chunk's last request, if not sent yet, also asks the
+  // replicas to sync the chunk.
   void Push(const StatePtr& state, bool sync = false);
-  // What was added since (a value of Core::next_seq) is sent at once, and whoever wrote it waits: ends when all
-  // replicas have it, or with its error, which nobody else hears of. What was gathered before must have been pushed
-  // before.
+  // Sends the writes added since `since`, a value of Core::next_seq, and waits until all replicas have them. An error
+  // is returned only to the caller, not recorded on the file. Requires that Push was called before adding those writes,
+  // so that they share no request with older ones.
   Task<Status> PutThrough(StatePtr state, uint64_t since);
-  // `record` becomes the end of the file, as a whole or not at all (writer_append.cc). Gives the offset where it
-  // begins; nothing: lease or credit was lacking, and none of it is part of the file. Meanwhile writes are blocked.
+  // Appends `record` to the file, either whole or not at all (writer_append.cc). Returns the offset where it begins.
+  // Returns nullopt if nothing was appended and the caller may retry, as when the lease or quota credit was lacking.
+  // The caller must have called BlockWrites.
   Task<Result<std::optional<uint64_t>>> Append(StatePtr state, Payload record, std::vector<uint32_t> users);
-  // Push, and waits until everything written before is applied or given up.
+  // Sends the file's buffered writes, and waits until all earlier writes have been applied by the replicas or
+  // abandoned.
   Task<void> Settle(StatePtr state, bool sync = false);
-  // The same when nobody waits for the caller, as after a close: other files may come first.
+  // Flushes the file's data like Settle, for use when no program waits for the result, as after a close. After a server
+  // failure, other files' chunks may then be recovered first.
   Task<void> SettleQuietly(StatePtr state);
   Task<void> SettleChunk(StatePtr state, uint64_t index);
-  // Commits what is applied.
+  // Tells the metaserver the size and mtime that result from the writes that the replicas have applied, and waits for
+  // its answer.
   Task<void> Commit(StatePtr state);
-  // The same, and ends when the request has left this process, if nobody can tell the difference: with the exclusive
-  // lease others see the file only when all is committed.
+  // Commits like Commit, but may return as soon as the request has left this process. It does so only under the
+  // exclusive lease, since other clients then can't see the file before the commit is done.
   Task<void> CommitEarly(StatePtr state);
-  // Settle and Commit.
+  // Sends the file's buffered writes, waits for the replicas, and commits the new size to the metaserver.
   Task<void> Flush(StatePtr state);
-  // The same, but it may end while the commit is under way, and then gives that. The metaserver executes it before
-  // every later request, and a rename must name what it makes of the file (RenameRequest.committed_size).
+  // Flushes the file before a rename. If the commit of its size could be sent asynchronously, returns that commit
+  // without waiting for the answer; otherwise waits and returns null. The metaserver executes such a commit before all
+  // later requests, and the rename must carry the size that it sets (RenameRequest.committed_size).
   Task<std::shared_ptr<EarlyCommit>> FlushForRename(StatePtr state);
   Task<void> FlushAll();
-  // For who needs the file's size to stay (InodeState::writes_blocked): waits until nobody else does, then writes wait
-  // until AllowWrites.
+  // Makes new writes to the file wait until AllowWrites, for an operation that needs the file's size to stay fixed.
+  // First waits until no other operation is blocking writes.
   Task<void> BlockWrites(StatePtr state);
   void AllowWrites(const StatePtr& state);
 
-  // Call it when a request or commit has ended. When none is left, the file's state may be dropped from memory.
+  // Call this when a write request or commit of the file has ended. If none is left, it may remove the file's state
+  // from memory.
   void Rest(const StatePtr& state);
 
-  // To be called a few times a second: writes out what is old.
+  // Sends the buffered writes, and the commits, that have waited for options.gather_age. Call it a few times a second.
   void Tick();
 
  private:
@@ -88,7 +101,7 @@ class Writer {
   void Enqueue(const StatePtr& state, const ChunkWriterPtr& writer, WriteOpPtr op);
   void Start(const StatePtr& state, const ChunkWriterPtr& writer);
   Task<void> AllSettled(StatePtr state);
-  // Ends when all replicas have the bytes of all, or nobody tries any more: with the first error.
+  // Waits until each of `ops` has been applied by all replicas or abandoned. Returns the first error.
   static Task<Status> AllArrived(StatePtr state, const std::vector<WriteOpPtr>* ops);
   Task<void> Run(StatePtr state, ChunkWriterPtr writer);
   Task<void> AskForGrant(StatePtr state, ChunkWriterPtr writer);
@@ -105,16 +118,18 @@ class Writer {
                const pb::WriteChunkResponse& answer);
   Task<Status> Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr location, Error error);
   Task<Result<LocationPtr>> ReportInTurn(StatePtr state, ChunkWriterPtr writer, LocationPtr location, ErrorCode reason);
-  // When the op was tried first, and until when.
+  // Returns the deadline for giving up on `op`. The first call sets it to options.timeout from now.
   SteadyTime StartClock(WriteOp& op) const;
   void GiveUp(const StatePtr& state, ChunkWriter& writer, const Error& error);
   void GiveUpAwaited(const StatePtr& state, ChunkWriter& writer, const Error& error);
   void GiveUpLost(InodeState& state, ChunkWriter& writer, const WriteOpPtr& op, const Error& error);
-  // Nobody would take a commit: the file is gone or another's, or this client is stopping.
+  // Returns whether the error `why` makes a further commit pointless: the file is gone, another client has changed it,
+  // or this client is stopping.
   static bool IsOver(ErrorCode why) {
     return why == ErrorCode::kStale || why == ErrorCode::kNotFound || why == ErrorCode::kCancelled;
   }
-  // A write is given up that may have reached some replicas, behind the end of the file.
+  // Call this when abandoning `op`. If it may have left bytes beyond the end of the file on some replicas, makes the
+  // next commit report that, so that those bytes get cleared.
   static void Tear(InodeState& state, const ChunkWriter& writer, const WriteOp& op, ErrorCode why);
   std::vector<WriteOpPtr> PartsOf(const WriteOp& op);
   void Credit(size_t bytes);
@@ -128,19 +143,25 @@ class Writer {
   Task<Result<bool>> CommitRecord(StatePtr state, uint64_t begin, uint64_t end, uint64_t epoch);
   void DropRecord(const StatePtr& state, uint64_t begin, ErrorCode why);
 
-  // How long the head of a chain may take for an answer, since the last ones: the links behind it may be slow.
+  // Returns the timeout for one attempt to send `op` to `head`, the first server of its write chain. It adapts to
+  // earlier timeouts, since the links further down the chain may be slow.
   Duration PatienceWith(const WriteOp& op, const std::string& head);
   void NoteAnswer(const std::string& head, Duration took);
   void NoteSlow(const ChunkWriter& writer, const std::string& head);
 
   Core& core_;
   Locator& locator_;
-  std::unordered_map<std::string, Duration> patience_;   // by address, where it is more than options.write_try
-  std::unordered_map<std::string, SteadyTime> busy_at_;  // by address: its last late answer; never erased
-  size_t sending_ = 0;                                   // chunks
-  bool any_stuck_ = false;                               // of them, at the last tick
-  size_t quiet_reports_ = 0;                             // under way, of chunks for which nobody waits
-  WaitList turns_;                                       // woken when one has ended or somebody waits, and now and then
+  // Write timeouts by server address, for the servers that have needed more than options.write_try.
+  std::unordered_map<std::string, Duration> patience_;
+  // The time of each server's last slow answer, by address. Entries are never erased, as writes in flight point to
+  // them.
+  std::unordered_map<std::string, SteadyTime> busy_at_;
+  size_t sending_ = 0;        // number of chunks whose writes are being sent
+  bool any_stuck_ = false;    // whether the last Tick found a chunk whose oldest write had been pending for kStuckAfter
+  size_t quiet_reports_ = 0;  // number of chunk recoveries in flight for writes that no caller waits for
+  // Wakes the tasks that wait to request a chunk recovery: when a recovery ends, when a caller begins to wait for a
+  // file's writes, and at each Tick.
+  WaitList turns_;
 };
 
 }  // namespace shoal::client

@@ -1,4 +1,4 @@
-// How a writer tells the metaserver of what the chains have taken.
+// Commits: the Writer tells the metaserver of the writes that the chunkservers have applied.
 #include "client/write/writer.h"
 #include "common/base/log.h"
 
@@ -7,7 +7,8 @@ namespace {
 
 using CommitAnswer = OneShot<Result<pb::CommitWriteResponse>>;
 
-// Only for a file that was empty: its size then shows whether the commit was executed, and the commit waits for no
+// Returns whether the commit may be sent asynchronously, so that a waiting rename can follow without awaiting its
+// answer. The file must have been empty. Its size then shows whether the commit was executed, and the commit needs no
 // chunkserver, which would hold up all later requests.
 bool MayBeEarly(const Core& core, const InodeState& state, const Uncommitted::Commit& commit) {
   const Attr* known = state.renames > 0 ? core.leases.Own(state.inode) : nullptr;
@@ -23,7 +24,8 @@ Task<void> SendEarlyCommit(Core* core, StatePtr state, std::shared_ptr<pb::Commi
                                                                    &state->committed));
 }
 
-// An early call never gives up, but those who wait for the file must.
+// Sends an asynchronous commit and waits for its answer. Such a request is retried without limit, so this gives up
+// waiting after options.timeout, and leaves the request to go on in the background.
 Task<Result<pb::CommitWriteResponse>> AwaitEarlyCommit(Core* core, StatePtr state, pb::CommitWriteRequest commit) {
   const auto request = std::make_shared<pb::CommitWriteRequest>(std::move(commit));
   const auto answer = std::make_shared<CommitAnswer>(core->loop);
@@ -31,7 +33,9 @@ Task<Result<pb::CommitWriteResponse>> AwaitEarlyCommit(Core* core, StatePtr stat
   request->mutable_caller()->set_now_ns(core->session.Clock());
   core->tasks.Spawn(SendEarlyCommit(core, state, request, answer));
   auto give_up = [&] {
-    if (request->expected_change() == 0) {  // when it arrives, nobody here will know of a lost lease any more
+    // The request may still arrive after the lease is lost, and nothing here will check that any more. So make it fail
+    // if another client has changed the file.
+    if (request->expected_change() == 0) {
       request->set_expected_change(change);
       request->set_expected_foreign_change(foreign_change);
     }
@@ -45,7 +49,7 @@ Task<Result<pb::CommitWriteResponse>> AwaitEarlyCommit(Core* core, StatePtr stat
 }  // namespace
 
 Task<void> Writer::Commit(StatePtr state) {
-  // A commit under way may have begun before the last data was applied.
+  // A commit in flight may have begun before the last write was applied, so wait for it and then commit what is left.
   while (state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
   if (state->uncommitted.IsPending()) co_await CommitOnce(state);
   Rest(state);
@@ -62,7 +66,7 @@ Task<void> Writer::CommitEarly(StatePtr state) {
 }
 
 Task<std::shared_ptr<EarlyCommit>> Writer::FlushForRename(StatePtr state) {
-  ++state->renames;  // a close may begin the commit
+  ++state->renames;  // set before waiting, so that a commit begun by a close meanwhile can be asynchronous too
   co_await Settle(state);
   core_.tasks.Spawn(CommitInBackground(state));
   --state->renames;
@@ -119,8 +123,8 @@ Task<void> Writer::CommitOnce(StatePtr state) {
     state->early_commit = std::make_shared<EarlyCommit>(EarlyCommit{.size = commit.end, .mtime_ns = commit.mtime_ns});
     response = co_await AwaitEarlyCommit(&core_, state, request);
   }
-  while (!response && response.error().code == ErrorCode::kSessionEnded &&
-         !core_.stopping) {  // in the next session, then
+  // Send the commit unless that was done above, and send it again in the next session if the session ends.
+  while (!response && response.error().code == ErrorCode::kSessionEnded && !core_.stopping) {
     state->lease.SetExpected(request);
     losses = core_.session.losses();
     since = core_.leases.Now();
@@ -130,29 +134,33 @@ Task<void> Writer::CommitOnce(StatePtr state) {
   if (const std::shared_ptr<EarlyCommit> early = std::exchange(state->early_commit, nullptr)) {
     early->ended = true;
     if (!response) early->outcome = Fail(response.error());
-    if (response && early->renamed_ns != 0 && losses == core_.session.losses()) {  // the file as the rename leaves it
+    // If an asynchronous rename has followed the commit, adjust the answer's attributes to include the rename's effect.
+    if (response && early->renamed_ns != 0 && losses == core_.session.losses()) {
       response->mutable_attr()->set_ctime_ns(early->renamed_ns);
       response->mutable_attr()->set_change(response->attr().change() + 1);
       since = early->renamed;
     }
   }
-  if (!response) state->errors.Add(response.error());  // before the journal forgets the size
+  // Record the error before End removes the uncommitted size from the crash journal.
+  if (!response) state->errors.Add(response.error());
   state->uncommitted.End(commit, state->writers.AllIdle());
   if (response) {
-    // It may have been executed before the lease was lost.
+    // Keep the check for other clients' changes if the leases were lost meanwhile: the commit may have run before that.
     if (losses == core_.session.losses()) state->lease.ForgetExpectedChange();
     Committed(*state, commit, *response, since);
   } else {
     core_.write_errors.Add();
     LogError("{}: its new size could not be saved: {}", core_.leases.NameOf(state->inode), ToString(response.error()));
-    core_.leases.Changed(state->inode);  // it may have been
+    core_.leases.Changed(state->inode);  // the commit may have been executed despite the error
     if (IsRetryable(response.error().code)) state->uncommitted.TellTornAgain(commit, Core::Now());
   }
   state->progress.WakeAll();
-  if (!response) co_await core_.loop.Yield();  // else a caller that tries again at once would starve those who wait
+  // Yield after a failure, or a caller that retries at once would starve the tasks just woken.
+  if (!response) co_await core_.loop.Yield();
 }
 
-// Nothing on its way any more: the metaserver's word counts again.
+// Once the file has no pending writes or commits, forgets its uncommitted size and times, so that the metaserver's
+// values apply again.
 void Writer::Rest(const StatePtr& state) {
   if (state->HoldsBack()) return;
   const bool idle = state->writers.DropFinished();

@@ -1,4 +1,4 @@
-// What a writer does when a chain has failed.
+// How the Writer handles failed writes to chunkservers: it retries, requests a recovery of the chunk, or gives up.
 #include <algorithm>
 
 #include "client/write/writer.h"
@@ -8,14 +8,19 @@
 namespace shoal::client {
 namespace {
 
-// NO_SPACE: from that round on another server is asked for. For what was gathered that is after about 0.3 s.
+// After this many rounds of kNoSpace errors, the client asks the metaserver for another server. The smaller limit
+// applies if a caller waits for the write, and the client has not just deleted data to free space.
 constexpr int kAskForRoom = 6;
 constexpr int kAskForRoomNow = 2;
-// OVERLOADED for so long: a server may be out of descriptors, and be left out.
+// After this long with kOverloaded errors, the client requests a recovery of the chunk. A server may be out of file
+// descriptors, and the recovery can exclude it.
 constexpr Duration kLongOverload = 3s;
 
-constexpr size_t kQuietReports = 32;    // enough to keep the disks of several servers busy
-constexpr Duration kLongestTurn = 10s;  // those of before may wait for a server that does not come back
+// The limit on concurrent chunk recoveries that no caller waits for. It is enough to keep several servers' disks busy.
+constexpr size_t kQuietReports = 32;
+// How long such a recovery waits for a free place before it starts anyway. The running ones may be waiting for a server
+// that never returns.
+constexpr Duration kLongestTurn = 10s;
 
 }  // namespace
 
@@ -24,8 +29,9 @@ SteadyTime Writer::StartClock(WriteOp& op) const {
   return op.deadline;
 }
 
-// After a round with a failure, when nothing is in flight: what has to be done before the next. An error here is final
-// for everything queued.
+// Prepares the next attempt after a write to the chunk has failed: pauses, and has the metaserver recover the chunk if
+// `error` calls for that. Requires that none of the chunk's writes is in flight. If this fails, all its queued writes
+// are abandoned.
 Task<Status> Writer::Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr location, Error error) {
   if (writer->queue.empty()) co_return Status{};
   SteadyTime deadline = writer->queue.front()->deadline;
@@ -33,24 +39,28 @@ Task<Status> Writer::Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr 
     co_return Fail(ErrorCode::kTimeout, "cannot write: " + error.message);
   const uint64_t epoch = state->lease.epoch();
   if (Duration pause = writer->failures.NextPause(); pause > Duration{0}) co_await core_.loop.Sleep(pause);
-  const bool forgotten = state->lease.epoch() != epoch;  // the location, with the lease
+  const bool forgotten = state->lease.epoch() != epoch;  // the lease ended meanwhile, so `location` is no longer valid
   if (core_.stopping || !location || location->replicas.empty() || location->coded || forgotten) co_return Status{};
   switch (error.code) {
     case ErrorCode::kOverloaded:
       if (deadline != SteadyTime{} && Core::Now() - (deadline - core_.options.timeout) > kLongOverload) break;
       co_return Status{};
-    case ErrorCode::kChecksumMismatch:  // damaged on its way
+    case ErrorCode::kChecksumMismatch:  // the data was damaged in transit, so just resend it
       co_return Status{};
-    case ErrorCode::kNotReady:  // in a recovery; one that takes long may have been given up by who began it
+    // The chunk is being recovered, so just retry. If that takes long, request a recovery, since the one that was begun
+    // may have been abandoned.
+    case ErrorCode::kNotReady:
       if (!writer->failures.PausesAreLong()) co_return Status{};
       break;
-    case ErrorCode::kLeaseLapsed:  // of the writer or of a server: a new grant, or the raise that it begins, mends both
+    // This client's write grant or a server's lease has expired. Ask for a new grant: that, or the recovery that it
+    // starts, mends both.
+    case ErrorCode::kLeaseLapsed:
       if (!writer->failures.PausesAreLong()) {
         state->locations.DropGrant(writer->index, *location);
         co_return Status{};
       }
       break;
-    case ErrorCode::kNoSpace:  // an answer, no failure: space may have been given back by the next round
+    case ErrorCode::kNoSpace:  // retry a few times first, since space may be freed meanwhile
     {
       const int rounds = writer->failures.AddFull();
       const bool hurry = writer->HasAwaited() && !core_.space.IsComing();
@@ -66,7 +76,7 @@ Task<Status> Writer::Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr 
     default: break;
   }
   core_.write_recoveries.Add();
-  state->locations.DropGrant(writer->index, *location);  // it may be the grant that is refused
+  state->locations.DropGrant(writer->index, *location);  // the failure may mean that the write grant is no longer valid
   Result<LocationPtr> again = co_await ReportInTurn(state, writer, location, error.code);
   if (again) {
     const bool same = std::ranges::is_permutation((*again)->replicas, location->replicas, {}, &ReplicaPlace::server,
@@ -76,7 +86,8 @@ Task<Status> Writer::Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr 
   }
   ErrorCode code = again.error().code;
   if (code == ErrorCode::kStale || code == ErrorCode::kNotFound || code == ErrorCode::kNoReplica) {
-    // The chunk was cut off by a truncation elsewhere: a new one is asked for (or the file is gone, and that fails).
+    // Another client has truncated the chunk away. Forget its location, so that the next attempt asks for a new chunk.
+    // That request fails if the whole file is gone.
     state->locations.Forget(writer->index);
     co_return Status{};
   }
@@ -88,8 +99,9 @@ Task<Status> Writer::Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr 
   co_return Fail(again.error());
 }
 
-// A server that dies can leave a thousand chunks to be recovered. Those for which a program waits, or another client,
-// are not to queue behind all others, neither for a request slot nor at the servers' disks.
+// Reports a failed write to the metaserver, which then recovers the chunk. A dead server can leave a thousand chunks to
+// recover, so reports that no caller waits for are limited to kQuietReports at a time. Then urgent ones don't queue
+// behind them, for a request slot or at the servers' disks.
 Task<Result<LocationPtr>> Writer::ReportInTurn(StatePtr state, ChunkWriterPtr writer, LocationPtr location,
                                                ErrorCode reason) {
   const uint64_t epoch = state->lease.epoch();
@@ -110,15 +122,16 @@ Task<Result<LocationPtr>> Writer::ReportInTurn(StatePtr state, ChunkWriterPtr wr
 }
 
 void Writer::Tear(InodeState& state, const ChunkWriter& writer, const WriteOp& op, ErrorCode why) {
-  if (IsOver(why) || op.of_record) return;  // a record is dropped as a whole
+  if (IsOver(why) || op.of_record) return;  // DropRecord cleans up after a whole atomic append
   const uint64_t end = writer.index * kChunkSize + op.end;
   if (!op.tried || op.done || op.kind != pb::WRITE_DATA || end <= state.attr.size) return;
   state.uncommitted.Tear(writer.index, Core::Now());
-  // Who writes there next asks for another grant.
+  // Drop the write grant, so that the next write asks for a new one. The metaserver then clears the stray bytes.
   if (LocationPtr location = state.locations.Find(writer.index)) state.locations.DropGrant(writer.index, *location);
 }
 
-// Those who wait for their writes are told. What was gathered stays.
+// Fails the chunk's queued writes that a caller is waiting for with `error`. Buffered writes, whose callers have
+// already returned, stay queued.
 void Writer::GiveUpAwaited(const StatePtr& state, ChunkWriter& writer, const Error& error) {
   size_t bytes = 0;
   std::erase_if(writer.queue, [&](const WriteOpPtr& op) {
@@ -130,7 +143,7 @@ void Writer::GiveUpAwaited(const StatePtr& state, ChunkWriter& writer, const Err
     return true;
   });
   Retire(writer);
-  if (writer.queue.empty()) writer.failures.Succeeded();  // the next write is not to wait for this one's failures
+  if (writer.queue.empty()) writer.failures.Succeeded();  // reset the backoff, so that the next write is not delayed
   Credit(bytes);
   state->progress.WakeAll();
 }
@@ -145,7 +158,7 @@ void Writer::GiveUp(const StatePtr& state, ChunkWriter& writer, const Error& err
     bytes += op->bytes;
     first = std::min<uint64_t>(first, op->begin);
   }
-  state->errors.Add(error);  // before the journal forgets the bytes
+  state->errors.Add(error);  // record the error before the writes are removed from the crash journal
   for (const WriteOpPtr& op : writer.queue) op->log.Clear();
   writer.queue.clear();
   Credit(bytes);
@@ -155,7 +168,8 @@ void Writer::GiveUp(const StatePtr& state, ChunkWriter& writer, const Error& err
   state->progress.WakeAll();
 }
 
-// The parts of a write that lie within one block, or are made of whole blocks.
+// Splits a data write into writes that each cover either part of one block, or only whole blocks. Returns nothing for
+// other kinds of writes.
 std::vector<WriteOpPtr> Writer::PartsOf(const WriteOp& op) {
   std::vector<WriteOpPtr> parts;
   if (op.kind != pb::WRITE_DATA || op.source) return parts;
@@ -191,10 +205,12 @@ std::vector<WriteOpPtr> Writer::PartsOf(const WriteOp& op) {
   return parts;
 }
 
-// No recovery has found the rest of a block anywhere: only what lies in that is lost, and nothing else waits for it.
+// Handles a write that keeps failing because it covers part of a block that is damaged in every replica. Unless a
+// caller waits for the write, it is split and retried, so that only the bytes for the damaged block are lost. Other
+// writes go on.
 void Writer::GiveUpLost(InodeState& state, ChunkWriter& writer, const WriteOpPtr& op, const Error& error) {
   const auto at = std::ranges::find(writer.queue, op);
-  if (at == writer.queue.end()) return;  // all was given up meanwhile
+  if (at == writer.queue.end()) return;  // the write was already abandoned meanwhile
   if (op->awaited) {
     Tear(state, writer, *op, error.code);
     op->done = true;

@@ -47,7 +47,7 @@ struct ChangeEvent {
   Kind kind = Kind::kHidden;
   FileTime time{};
   // The path at the time of the change, relative to the followed path; empty for that path itself. A file with several
-  // hard links gets one event per directory, or a single event without a path if it has had more than 64 names.
+  // hard links gets one event per directory. Unset if the path is unknown, as for a file that has had over 64 names.
   std::optional<std::string> path;
   std::string old_path;
   FileType type = FileType::kRegular;

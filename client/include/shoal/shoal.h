@@ -15,13 +15,14 @@
  * option "timeout" expires, then fail with ETIMEDOUT. Paths are byte strings, relative to the option "root". Symbolic
  * links are followed as in POSIX.
  *
- * Any thread may call any function, and several threads may use one object at once, except to close or free it. After
- * fork() the objects belong to the parent. In the child, every call with them fails at once with ENOTCONN, so the child
- * must leave them alone and connect again.
+ * Any thread may call any function. Several threads may use one shoal_fs or shoal_file at once, except to close it; a
+ * shoal_options, shoal_dir or shoal_feed is for one thread at a time. After fork(), connections, files, directories and
+ * feeds belong to the parent. In the child, operations on them fail at once with ENOTCONN, so the child must leave them
+ * alone and connect again.
  *
- * Writes are buffered in this process for at most a second. They are lost if the process dies before shoal_flush,
- * _fsync, _fdatasync or _close has returned (but see the option "flush_on_close"). They survive a power cut of the
- * whole cluster after _fsync, _fdatasync or _sync.
+ * Writes are buffered in this process, and sent after about a second. They can be lost if the process dies before
+ * shoal_flush, _fsync, _fdatasync or _close has returned (but see the option "flush_on_close"). They survive a power
+ * cut of the whole cluster after _fsync, _fdatasync or _sync.
  */
 #ifndef SHOAL_SHOAL_H
 #define SHOAL_SHOAL_H
@@ -77,7 +78,7 @@ shoal_options* shoal_options_new(void);
  *   uid, gid      the identity used for file access; default: this process's effective ids and groups
  *   groups        supplementary group ids, separated by commas
  *   flush_on_close  default 1. With 0 shoal_close does not wait for the chunkservers, as on a mount: for many small
- *                 files. Their data is lost if this process dies before shoal_sync or shoal_disconnect returns.
+ *                 files. Their data can be lost if this process dies before shoal_sync or shoal_disconnect returns.
  *                 Those calls also report the first write error of such files
  *   atime         default 0. With 1 reading or copying a file updates its access time, as relatime does on a mount
  */
@@ -100,8 +101,8 @@ const char* shoal_cluster(const shoal_fs* fs);
 /*
  * Returns a client with another root or identity that shares the connection and session of `fs`. Only the options
  * "root" (a path within `fs`), "uid", "gid", "groups", "flush_on_close" and "atime" are allowed; others give EINVAL.
- * Unset options are inherited from `fs`. End the result with shoal_disconnect, before or after `fs`: the connection
- * closes with the last client that uses it.
+ * Unset options are inherited from `fs`, except that another "uid" inherits no "groups". End the result with
+ * shoal_disconnect, before or after `fs`: the connection closes with the last client that uses it.
  */
 shoal_fs* shoal_share(shoal_fs* fs, const shoal_options* options);
 
@@ -109,7 +110,7 @@ shoal_fs* shoal_share(shoal_fs* fs, const shoal_options* options);
 
 /* The progress of a running call. Fields that the call does not count are 0. Only the library allocates this struct. */
 struct shoal_progress {
-  uint64_t files; /* copied or removed: files, directories and links */
+  uint64_t files; /* files, directories and links that were copied, removed, restored or listed */
   uint64_t bytes; /* copied */
   uint64_t reserved[6];
 };
@@ -126,10 +127,10 @@ void shoal_watch_calls(shoal_watch watch, void* argument);
 
 /*
  * Opens a file. `flags` is O_RDONLY, O_WRONLY or O_RDWR; the last two may be combined with O_CREAT, O_EXCL, O_TRUNC and
- * O_APPEND. O_CLOEXEC is ignored, and other flags give EINVAL. A new file gets exactly the permissions in `mode`.
+ * O_APPEND. O_CLOEXEC is ignored, and other flags give EINVAL. The umask is not applied to `mode`.
  */
 shoal_file* shoal_open(shoal_fs* fs, const char* path, int flags, mode_t mode);
-/* Flushes the file's buffered writes, and frees `file`, even if it fails. */
+/* Flushes the file's buffered writes (but see the option "flush_on_close"), and frees `file`, even if it fails. */
 int shoal_close(shoal_file* file);
 
 /* Returns the number of bytes read, which is less than `size` only at the end of the file. */
@@ -153,8 +154,9 @@ off_t shoal_append(shoal_file* file, const void* buffer, size_t size);
 
 /*
  * Asynchronous forms of shoal_pread, shoal_pwrite and shoal_fsync. They return 0 if the operation was started. `done`
- * then gets the result, or -1 and an errno value. It runs on a thread of the library and must not block, above all not
- * on a call of this library. The caller must leave the buffer alone until `done` is called.
+ * then gets the result, or -1 and an errno value. It runs on a thread of the library (after shoal_disconnect, on the
+ * caller's) and must not block, above all not on a call of this library. The caller must leave the buffer alone until
+ * `done` is called.
  */
 typedef void (*shoal_done)(void* argument, ssize_t result, int error);
 int shoal_pread_async(shoal_file* file, void* buffer, size_t size, off_t offset, shoal_done done, void* argument);
@@ -162,7 +164,7 @@ int shoal_pwrite_async(shoal_file* file, const void* buffer, size_t size, off_t 
                        void* argument);
 int shoal_fsync_async(shoal_file* file, shoal_done done, void* argument); /* `done` gets 0 on success */
 
-/* Returns once all that was written to the file has reached the servers, so that other clients see it. */
+/* Returns once all that was written to the file has reached the servers, so that it outlives this process. */
 int shoal_flush(shoal_file* file);
 int shoal_fsync(shoal_file* file);
 int shoal_fdatasync(shoal_file* file);
@@ -176,8 +178,8 @@ int shoal_fallocate(shoal_file* file, int mode, off_t offset, off_t size);
 off_t shoal_seek_data(shoal_file* file, off_t offset);
 off_t shoal_seek_hole(shoal_file* file, off_t offset);
 /*
- * Copies a range between two files of one shoal_fs, or within one file. The bytes go directly from server to server.
- * Returns the number copied, which is less than `size` only at the end of the source.
+ * Copies a range between two files of one connection, or within one file. Where possible, the bytes go directly from
+ * server to server. Returns the number copied, which is less than `size` only at the end of the source.
  */
 ssize_t shoal_copy_range(shoal_file* from, off_t from_offset, shoal_file* to, off_t to_offset, size_t size);
 
@@ -284,8 +286,9 @@ int shoal_rmdir(shoal_fs* fs, const char* path);  /* ENOTDIR if it is no directo
 int shoal_remove_tree(shoal_fs* fs, const char* path);
 /*
  * Copies a file, a link or a whole directory tree, keeping modes, times, links, holes, attributes, ACLs and, for root,
- * owners. The bytes go directly from server to server. An existing file at `to` is replaced once the copy is complete;
- * a directory must not exist there. Entries that can't be copied are skipped, and the first error is returned.
+ * owners. Where possible, the bytes go directly from server to server. An existing file at `to` is replaced once the
+ * copy is complete. A directory must not exist there, unless an interrupted call left it; that copy is then resumed.
+ * Entries that can't be copied are skipped, and the first error is returned.
  */
 int shoal_copy_tree(shoal_fs* fs, const char* from, const char* to);
 int shoal_rename(shoal_fs* fs, const char* from, const char* to);
@@ -322,8 +325,8 @@ int shoal_closedir(shoal_dir* dir);
  * caller must be the directory's owner or the superuser (else EACCES or EPERM). Such a change survives a power cut once
  * the call returns. EOPNOTSUPP means that a server is too old for the call.
  *
- * The program allocates the structs that have a `reserved` field, and must zero that field in those that it passes in.
- * Only the library allocates the other structs, and later versions may add fields at their ends.
+ * In this section, the program allocates the structs that have a `reserved` field, and must zero that field in those
+ * that it passes in. Only the library allocates the other structs, and later versions may add fields at their ends.
  *
  * A callback `each` runs on the calling thread, and returns 0 to continue. The struct that it gets is valid until it
  * returns.
@@ -387,8 +390,9 @@ struct shoal_undeleted {
 /*
  * Restores from the trash what was last removed at `path`, along with what was removed below it at the same time and
  * any removed directories above it. If `path` is an existing directory, restores what was last removed below it. Never
- * replaces a file. Fails with ENOENT if the trash has nothing there, or EEXIST if all the names to restore are in
- * use. `options` and `into` may be NULL.
+ * replaces a file. Programs' temporary files, such as journals, stay in the trash unless `path` names one. Fails with
+ * ENOENT if there is nothing to restore, or EEXIST if all the names to restore are in use. `options` and `into` may be
+ * NULL.
  */
 int shoal_undelete(shoal_fs* fs, const char* path, const struct shoal_undelete_options* options,
                    struct shoal_undeleted* into);

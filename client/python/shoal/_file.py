@@ -22,7 +22,7 @@ _COPY_STEP = 64 << 20  # bytes that copy_bytes copies before it checks for a hol
 class RawFile(io.RawIOBase):
     """An open file without a buffer. FileSystem.open gives one with buffering=0, and wraps it otherwise.
 
-    Bytes go from and to the caller's memory without a copy.
+    It passes the caller's memory straight to libshoal, without making a copy in Python.
     """
 
     def __init__(self, fs: FileSystem, path: StrPath, flags: int, mode: int = 0o666) -> None:
@@ -137,7 +137,7 @@ class RawFile(io.RawIOBase):
             return int(memory.size)
 
     def flush(self) -> None:
-        """Sends buffered writes to the servers, so that others see them and they outlive this process."""
+        """Sends buffered writes to the servers, so that they outlive this process."""
         super().flush()
         if self._file is not None and not self._closing and self.writable() and self._process == os.getpid():
             self._call(lib.flush)
@@ -222,7 +222,7 @@ class RawFile(io.RawIOBase):
 
 
 def copy_bytes(source: RawFile, target: RawFile) -> None:
-    """Copies `source` into the empty file `target`, from server to server, skipping holes."""
+    """Copies `source` into the empty file `target`, skipping holes. Where possible, the servers copy the bytes."""
     at = 0
     while True:
         count = source._call(lib.copy_range, at, target._file, at, _COPY_STEP)

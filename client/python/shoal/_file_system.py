@@ -381,7 +381,8 @@ class FileSystem(Areas):
     def copy(self, source: StrPath, target: StrPath, *, follow_symlinks: bool = True) -> None:
         """Copies a file like shutil.copy2, or a directory like shutil.copytree with symlinks=True.
 
-        The data goes directly from server to server. An existing file is replaced only once the copy is complete.
+        Where possible, the data goes directly from server to server. An existing file is replaced only once the copy is
+        complete.
         """
         source, target = os.fsdecode(source), os.fsdecode(target)
         origin = _trees.follow(self, source) if follow_symlinks else source

@@ -340,7 +340,8 @@ lib = _Library()
 
 
 class Handle(ctypes.c_void_p):
-    """An open file or a connection, closed when its last reference goes. A running call in any thread holds one."""
+    """An object of libshoal, such as an open file or a connection, closed when its last reference goes. A running call
+    in any thread holds a reference."""
 
     def __init__(self, address: int, end: Any) -> None:
         super().__init__(address)

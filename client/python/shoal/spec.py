@@ -253,7 +253,8 @@ class ShoalFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has n
                            literal=_is_called_by_mapper())
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: Optional[int] = None, **_: Any) -> None:
-        """Renames each file atomically. If `path1` is a list or pattern, its files move into the directory `path2`.
+        """Renames each file atomically. If `path1` is a list or pattern, its files move into the directory `path2`, or
+        to the names in `path2` if that is a list.
 
         A directory that leaves or enters a quota is copied, and then removed.
         """

@@ -1,4 +1,4 @@
-"""Tests that third-party S3 clients, with default settings and over TLS, read what a mount wrote, and the reverse.
+"""Tests that third-party S3 clients, most of them over TLS, read what a mount wrote, and the reverse.
 
 Not in CI: run `client/s3/tests/run BUILD other_clients.py` with rclone, restic, java, mvn and npm in PATH.
 """

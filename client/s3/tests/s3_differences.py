@@ -1,4 +1,4 @@
-"""Where the gateway and MinIO may differ. Each reason is from docs/use/s3.md, or says how MinIO differs from AWS."""
+"""Where the gateway and MinIO may differ. Most reasons quote docs/use/s3.md, or say how MinIO differs from AWS."""
 
 import re
 from collections.abc import Callable

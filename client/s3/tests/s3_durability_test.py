@@ -103,7 +103,7 @@ class LossySite(Site):
 
 @contextlib.contextmanager
 def under_load(writers: list[Writer], gateway: Gateway, name: str) -> Iterator[None]:
-    """Runs the writers in the background during the `with` body, which must stop or crash the gateway."""
+    """Runs the writers in the background during the `with` body, and then kills the gateway to stop them."""
     goals = {writer: writer.answers + 8 for writer in writers}
     with concurrent.futures.ThreadPoolExecutor(len(writers)) as pool:
         running = [pool.submit(writer.run, Bucket(gateway.s3, name)) for writer in writers]

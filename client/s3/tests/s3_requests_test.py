@@ -1,4 +1,4 @@
-"""Tests requests that the versitygw library alone would mistake for other operations."""
+"""Tests requests that the versitygw library alone would mishandle, as by mistaking them for other operations."""
 
 import json
 import os

@@ -23,7 +23,7 @@ SESSION = boto3.Session()
 
 
 def client(gateway: Gateway, region: str = "us-east-1", secret: str = "", **config: Any) -> Any:
-    """Returns a boto3 client with default settings, under which presigned URLs use signature version 2."""
+    """Returns a boto3 client. Unless `config` says otherwise, its presigned URLs use signature version 2."""
     return SESSION.client(
         "s3",
         endpoint_url=gateway.url,

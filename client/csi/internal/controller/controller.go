@@ -17,7 +17,7 @@ import (
 // Server is CSI's controller service.
 type Server struct {
 	csi.UnimplementedControllerServer
-	AfterStep func() // if set, it runs after each change to the cluster: tests crash there
+	AfterStep func() // if set, it runs after each successful step of call.steps: tests crash there
 }
 
 // The StorageClass and VolumeSnapshotClass parameters that name Secrets.

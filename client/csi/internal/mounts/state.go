@@ -101,7 +101,7 @@ func (s Spec) Timeout() time.Duration {
 	return defaultTimeout
 }
 
-// Mount is the directory of one mount. Only the plugin changes its files.
+// Mount is the directory of one mount. Only the plugin changes the key file and the description (Spec) in it.
 type Mount string
 
 func (m Mount) ID() string       { return filepath.Base(string(m)) }

@@ -24,7 +24,8 @@ type pool struct {
 	state  mounts.State
 	holder *mounts.Holder
 
-	// Guards pending and changes to the mounts' files. Never held while waiting for a mount or a cluster.
+	// Guards pending, and the adding, changing and retiring of mounts. Never held while waiting for a mount or a
+	// cluster.
 	mutex   sync.Mutex
 	pending map[mounts.Mount]int // number of calls that are about to bind-mount from each mount
 }

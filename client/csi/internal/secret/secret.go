@@ -61,8 +61,8 @@ func (k Key) field(name string) string {
 var clusterSecret = regexp.MustCompile(`[[:xdigit:]]{64}`)
 
 // Renews reports whether k may replace old in a running mount. Client keys must have the same client name, and the same
-// serial number or rights. Cluster keys must share a secret, as they do during a rotation. A mount refuses any other
-// key: see HasSameOwner in common/rpc/client_key.h.
+// serial number or rights. Cluster keys must share a secret, as they do during a rotation. The mount itself also checks
+// the name or the secret: see HasSameOwner in common/rpc/client_key.h.
 func (k Key) Renews(old Key) bool {
 	if k.field("identity") != "" || old.field("identity") != "" {
 		same := func(name string) bool { return k.field(name) == old.field(name) }
@@ -73,7 +73,7 @@ func (k Key) Renews(old Key) bool {
 	})
 }
 
-// Connection is a separate session with the cluster, which acts as the superuser.
+// Connection is a separate session with the cluster. It acts as the superuser, as far as its key allows.
 type Connection struct {
 	*shoal.FS
 	keyFile *os.File // a memfd with the key; stays open because the library rereads it while connected

@@ -20,7 +20,7 @@ type Access struct {
 	Exclusive bool   `json:"exclusive"` // ReadWriteOncePod
 }
 
-// AllFlags is the mask of the mount attributes that are set or cleared according to Access.Flags.
+// AllFlags is the mask of the mount attributes that are cleared on a bind mount before Access.Flags are set.
 const AllFlags = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV | unix.MOUNT_ATTR_NOEXEC |
 	unix.MOUNT_ATTR__ATIME
 

@@ -15,7 +15,7 @@ import (
 )
 
 // Hidden is the name of the gateway's own directories: one beside the buckets, and one in each bucket that has had
-// uploads.
+// multipart uploads.
 const Hidden = ".shoal-s3"
 
 // call runs do, and retries it on EINTR, because the signals of Go's scheduler can interrupt FUSE calls.
@@ -133,8 +133,8 @@ func MakePrivate(name string) error {
 	return nil
 }
 
-// GiveToOwnerOf calls chown with the owner of dir if this process is root. A file that root creates in dir then stays
-// usable by a gateway that runs as that owner.
+// GiveToOwnerOf calls chown with the owner of dir if this process is root and that owner is not. A file that root
+// creates in dir then stays usable by a gateway that runs as that owner.
 func GiveToOwnerOf(dir string, chown func(uid, gid int) error) error {
 	info, err := os.Lstat(dir)
 	if err != nil || os.Geteuid() != 0 || Stat(info).Uid == 0 {

@@ -53,7 +53,7 @@ func IsDead(err error) bool {
 }
 
 // HasClusterKey reports whether the gateway uses the cluster's key rather than a restricted client key. It tries `shoal
-// key list`, which is refused for client keys.
+// key list`, which is refused for client keys. It returns false for an existing mount (--dir).
 func (at Location) HasClusterKey(ctx context.Context) bool {
 	return at.Root != "" && at.shoal(ctx, "key", "list").Run() == nil
 }

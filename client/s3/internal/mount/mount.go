@@ -25,8 +25,8 @@ import (
 // Meta and Key are optional, and apply only to Root.
 type Location struct{ Dir, Root, Config, Meta, Key string }
 
-// Enter makes the buckets' directory the working directory, and mounts it first unless at.Dir is set. It waits for the
-// cluster until ctx ends. The caller must call Leave on the result.
+// Enter makes the buckets' directory the working directory, and mounts it first unless at.Dir is set. Cancelling ctx
+// ends the wait for that mount. The caller must call Leave on the result.
 func Enter(ctx context.Context, at Location) (*Mount, error) {
 	m := &Mount{}
 	if at.Dir != "" {

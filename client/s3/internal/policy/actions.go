@@ -42,7 +42,7 @@ func matching(pattern string, actions []string) []string {
 }
 
 // translateActions rewrites the statement's Action or NotAction as an Action list that versitygw understands. It
-// returns the actions that the statement names without a wildcard.
+// returns the known actions that Action names without a wildcard.
 func (s *statement) translateActions() (auth.Actions, error) {
 	var translated, covered []string
 	named := auth.Actions{}

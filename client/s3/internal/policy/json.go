@@ -24,7 +24,7 @@ func decode(text []byte, into any) error {
 }
 
 // checkRepeats reads one JSON value, which must be valid, and fails if an object in it has two members with the same
-// name. Decoding would silently drop the first of them.
+// name, ignoring case. Decoding would silently drop the first of them.
 func checkRepeats(decoder *json.Decoder) error {
 	decoder.UseNumber()
 	first, _ := decoder.Token()

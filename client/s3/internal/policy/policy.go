@@ -15,8 +15,8 @@ import (
 
 const maxLength = 64 << 10 // bytes; the limit of the extended attribute that stores the policy
 
-// stored is the form in which a bucket policy is saved after its translation for versitygw, the S3 server library. All
-// releases of the gateway enforce it alike. AsPut keeps the text that the client sent.
+// stored is the form in which a bucket policy is saved if it needs a translation for versitygw, the S3 server library.
+// All releases of the gateway enforce it alike. AsPut keeps the text that the client sent.
 type stored struct {
 	Version   string
 	Statement []statement
@@ -30,7 +30,7 @@ func malformed(format string, values ...any) error {
 func unsupported(what string) error { return malformed("Shoal does not support %s in policies", what) }
 
 // Translate converts a client's bucket policy into the text to store. It refuses the policy if any part of it would not
-// be enforced.
+// be enforced, apart from some actions for operations that the gateway lacks.
 func Translate(text []byte, bucket string, accounts auth.IAMService) ([]byte, error) {
 	in := struct {
 		Version, Id string
@@ -102,7 +102,8 @@ func AsPut(text []byte) []byte {
 	return text
 }
 
-// IsPublic says whether a stored policy allows something to everybody, from any address.
+// IsPublic says whether a stored policy has an Allow statement for everybody that no IpAddress condition restricts. It
+// ignores other conditions, and Deny statements.
 func IsPublic(text []byte) bool {
 	parsed, err := auth.ParsePolicyDocument(text)
 	return err == nil && slices.ContainsFunc(parsed.Statement, func(s auth.BucketPolicyItem) bool {

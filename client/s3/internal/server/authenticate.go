@@ -46,7 +46,8 @@ func (r router) verify(c fiber.Ctx) (err error) {
 	case hasParameter(c, "AWSAccessKeyId", "Signature"):
 		err = r.verifyLinkV2(c)
 	default:
-		// Or versitygw would compare this placeholder with the body's hash.
+		// The request is anonymous. Drop the placeholder UNSIGNED-PAYLOAD, or versitygw would compare it with the
+		// body's hash.
 		if utils.IsUnsignedPaylod(c.Get(contentHash)) {
 			c.Request().Header.Del(contentHash)
 		}

@@ -16,7 +16,7 @@ const (
 	maxSilence = 2 * time.Minute // the longest wait for more bytes of a request
 	// The most bytes of an unread body that are read and discarded before answering. Most clients read the answer only
 	// after sending everything, and if the connection closed earlier they would retry instead of reporting an error
-	// such as QuotaExceeded. Unauthenticated clients get the lower limit.
+	// such as QuotaExceeded. The lower limit is for requests that neither a signature nor public access admits.
 	maxDiscarded, maxDiscardedUnsigned = 5 << 30, 16 << 20
 	// The most bytes in a body that is not object data, with and without a signature. Such a body is kept in memory.
 	maxDocument, maxDocumentUnsigned = 16 << 20, 256 << 10
@@ -96,8 +96,8 @@ func (b *body) finish(c fiber.Ctx) {
 	if c.Request().BodyStream() == nil {
 		return
 	}
-	// versitygw reads anonymous uploads directly from fasthttp's stream, bypassing b. A chunked stream may then be at
-	// its end already, and must not be read again.
+	// versitygw may read an anonymous upload directly from fasthttp's stream, bypassing b. A chunked stream may then be
+	// at its end already, and must not be read again.
 	bypassed := !b.used && utils.ContextKeyPublicBucket.IsSet(c)
 	if length := c.Request().Header.ContentLength(); b.missing <= 0 && (length == 0 || length < -1) {
 		b.err = io.EOF

@@ -68,8 +68,8 @@ func (f *form) readField() error {
 	if name == "" {
 		return errMalformedForm
 	}
-	// A part with a file name is taken as the file, unless that name just repeats the field's: some libraries send
-	// every field that way.
+	// The file is the field "file", or another part with a file name. Some libraries give every field a file name, so
+	// that name does not count if it just repeats the field's, or if the field's begins with "x-".
 	if name == "file" || fileName != "" && !strings.EqualFold(fileName, name) && !strings.HasPrefix(name, "x-") {
 		f.file = part
 		return f.expand(fileName)

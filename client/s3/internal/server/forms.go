@@ -94,8 +94,9 @@ func (r router) admitForm(c fiber.Ctx, file *limitedFile) error {
 	return cmp.Or(checkHeaders(c), aclOfHeaders(c).checkForObject(c, r.buckets, bucketACL(c).Owner, bucket, fields["key"]))
 }
 
-// fieldsToHeaders copies a form's fields into the request's headers, so that code written for PUT also serves forms. It
-// first deletes the request's own X-Amz-* headers, since a form's signature does not cover them.
+// fieldsToHeaders copies the form fields that stand for headers into the request's headers, so that code written for
+// PUT also serves forms. It first deletes the request's own X-Amz-* headers, since a form's signature does not cover
+// them.
 func fieldsToHeaders(c fiber.Ctx, fields map[string]string) error {
 	header := &c.Request().Header
 	var names []string

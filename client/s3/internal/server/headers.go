@@ -48,8 +48,8 @@ func checkHeaderSyntax(name, value string) error {
 	return nil
 }
 
-// clarify rewrites an authenticated request into the form that versitygw, the S3 server library, understands. It
-// refuses a request with options that versitygw would silently ignore.
+// clarify rewrites a request into the form that versitygw, the S3 server library, understands. It refuses a request
+// with options that versitygw would silently ignore. It runs after any signature has been checked.
 func (r router) clarify(c fiber.Ctx) error {
 	if c.Method() == fiber.MethodOptions || isFormUpload(c) {
 		return c.Next()

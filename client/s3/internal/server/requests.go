@@ -13,8 +13,8 @@ import (
 	"shoal-s3/internal/store"
 )
 
-// handle is the middleware around every request. It keeps metrics, resolves the host name, refuses unsupported
-// features, and syncs changes before the response is sent.
+// handle is the gateway's outermost middleware. It keeps metrics, resolves the host name, refuses unsupported features,
+// and syncs changes before the response is sent.
 func (s *Server) handle(c fiber.Ctx) error {
 	defer s.monitor.begin(c)()
 	defer watchBody(c).finish(c)

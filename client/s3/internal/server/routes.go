@@ -57,8 +57,8 @@ type operation struct {
 	permission              auth.Permission // what a bucket's ACL must grant if there is no policy
 }
 
-// add registers answer as the handler of an operation. It is called only for requests that are authorized for that
-// operation.
+// add registers answer as the handler of an operation. Only requests that are authorized for that operation reach
+// answer.
 func (r router) add(o operation, answer controllers.Controller) {
 	authorize := func(c fiber.Ctx) error {
 		bucket, key := target(c)

@@ -18,8 +18,8 @@ import (
 	"shoal-s3/internal/store"
 )
 
-// unsetSetting describes an S3 bucket setting that the gateway does not support. Requests for it get the response that
-// S3 gives for a bucket on which it is not set.
+// unsetSetting describes an S3 bucket setting that the gateway does not support. Requests to read it or turn it off get
+// the response that S3 gives for a bucket on which it is not set.
 type unsetSetting struct {
 	parameter string
 	operation string // without Get, Put or Delete

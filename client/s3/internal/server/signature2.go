@@ -166,7 +166,7 @@ func spellings(c fiber.Ctx) []string {
 		bucket = httpbinding.EscapePath(bucket, true)
 		return []string{"/" + bucket + "/", "/" + bucket}
 	}
-	// re-escaped, since browsers and proxies may change the escapes.
+	// First try the path escaped anew, since browsers and proxies may have changed the escapes that were signed.
 	paths := []string{httpbinding.EscapePath(c.Path(), false)}
 	sent, _, _ := strings.Cut(c.OriginalURL(), "?")
 	for _, path := range []string{sent, "/" + bucket + sent} { // the bucket may have come from the host name

@@ -9,9 +9,9 @@ import (
 	"github.com/gofiber/fiber/v3"
 )
 
-// knownChanges lists the valueless query parameters that are allowed in a PUT or DELETE. Such a parameter names an
-// operation. versitygw ignores one that it does not know, and would replace or delete the object itself. S3 keeps
-// gaining operations, so this is an allow list.
+// knownChanges lists valueless query parameters that are allowed in a PUT or DELETE, besides those of answersUnset and
+// those that begin with "x-". Such a parameter names an operation. versitygw ignores one that it does not know, and
+// would replace or delete the object itself. S3 keeps gaining operations, so this is an allow list.
 var knownChanges = map[string][]string{
 	"PUT bucket":    {"acl", "cors", "lifecycle", "ownershipControls", "policy", "tagging"},
 	"DELETE bucket": {"cors", "lifecycle", "ownershipControls", "policy", "tagging", "website"},

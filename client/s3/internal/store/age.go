@@ -32,8 +32,8 @@ func later(a, b time.Time) time.Time {
 
 // arrivals computes the latest time at which an object can have got its current key, from which lifecycle rules count
 // its age. It uses the file's ctime, which programs can't set and which a rename advances. Renaming a parent directory
-// advances only that directory's ctime, but so does any change of its entries. So a lifecycle scan stores on each
-// directory the ctime that it had when first found at its path.
+// advances only that directory's ctime, but so does any change of its entries. So a lifecycle scan stores on a
+// directory the ctime that it had when first found at its path, unless the gateway made it there.
 type arrivals struct {
 	notes bool
 	dirs  map[string]time.Time
@@ -82,7 +82,8 @@ func (a *arrivals) ofDirectory(name string) time.Time {
 }
 
 // began returns when a multipart upload started. It takes the later of the time in the upload's id, from a gateway's
-// clock, and the upload's atime, from the cluster's clock. Reads don't change the atime.
+// clock, and the atime of the upload's directory, from the cluster's clock. Reading a directory does not change its
+// atime.
 func (u upload) began() time.Time {
 	id, notAnID := uuid.Parse(path.Base(string(u)))
 	info, err := os.Lstat(string(u))

@@ -11,8 +11,8 @@ const (
 	maxDirsAhead  = 64
 )
 
-// pagesAhead prefetches the next page of a listing while the client processes the previous one. That only fills caches,
-// which are validated when the page is requested, so no response depends on it. Safe for concurrent use.
+// pagesAhead prefetches the next page of a listing while the client processes the previous one. That only fills the
+// caches of names and metadata, so its errors are ignored. Safe for concurrent use.
 type pagesAhead struct {
 	mutex   sync.Mutex
 	running map[pageID]chan struct{}

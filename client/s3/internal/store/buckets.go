@@ -28,8 +28,8 @@ func checkBucket(bucket string) error {
 	return err
 }
 
-// GetBucketAcl returns the bucket's ACL. versitygw calls it before every request for a bucket, so the other methods
-// need not validate the bucket's name.
+// GetBucketAcl returns the bucket's ACL. versitygw calls it to authorize the operations on a bucket and its objects,
+// except CreateBucket, so their methods need not validate the bucket's name.
 func (s *Store) GetBucketAcl(ctx context.Context, in *s3.GetBucketAclInput) (_ []byte, err error) {
 	// The call into Posix below ignores cancellation, because fasthttp cancels all requests when a shutdown begins.
 	defer translate(&err)
@@ -54,8 +54,8 @@ func (s *Store) GetBucketPolicy(ctx context.Context, bucket string) (_ []byte, e
 	return s.Posix.GetBucketPolicy(context.WithoutCancel(ctx), bucket)
 }
 
-// GetObjectLockConfiguration reports that the bucket has no object lock. versitygw asks before every change of an
-// object.
+// GetObjectLockConfiguration reports that the bucket has no object lock. versitygw asks before it replaces or deletes
+// an object.
 func (*Store) GetObjectLockConfiguration(_ context.Context, bucket string) ([]byte, error) {
 	return nil, s3err.GetBucketErr(s3err.ErrObjectLockConfigurationNotFound, bucket)
 }
@@ -108,7 +108,7 @@ func (*Store) DeleteBucket(_ context.Context, bucket string) (err error) {
 }
 
 // emptyFolders lists the directories below dir, children before their parents. It returns ENOTEMPTY if it finds an
-// object or any other file.
+// object or any other file. It skips a bucket's directory of multipart uploads.
 func emptyFolders(dir string) (folders []string, _ error) {
 	opened, err := files.Open(dir, unix.O_DIRECTORY)
 	if err != nil {

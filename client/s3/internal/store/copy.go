@@ -104,8 +104,8 @@ func (s *Store) CopyObject(ctx context.Context, in s3response.CopyObjectInput) (
 }
 
 // copyRange copies a range of the object to file, and returns the copy's ETag and checksum. If the source's stored ETag
-// and checksum are valid for the copy, the chunkservers copy the data. Otherwise the gateway reads the bytes to hash
-// them.
+// and checksum are valid for the copy, it uses copy_file_range, which lets the chunkservers copy large ranges.
+// Otherwise the gateway reads the bytes to hash them.
 func (o *object) copyRange(file io.Writer, offset, length int64, algorithm types.ChecksumAlgorithm) (copied content, err error) {
 	switch {
 	case length > maxCopyBytes:

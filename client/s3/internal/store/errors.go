@@ -37,8 +37,7 @@ func Translate(err error) s3err.S3Error {
 	return s3err.GetAPIError(s3err.ErrInternalError)
 }
 
-// translate replaces a non-nil *err with its S3 error. Each Store method that serves an S3 operation calls it with
-// defer.
+// translate replaces a non-nil *err with its S3 error. Call it with defer.
 func translate(err *error) {
 	if *err != nil {
 		*err = Translate(*err)

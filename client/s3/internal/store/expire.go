@@ -23,13 +23,13 @@ const (
 )
 
 // Swept counts the objects, bytes and uploads that this gateway's periodic Sweep has removed, and the sweeps of a
-// bucket that failed.
+// bucket that failed. Uploads also counts those that DeleteBucket has aborted.
 var Swept struct{ Objects, Bytes, Uploads, Failures atomic.Int64 }
 
 var errSpared = errors.New("the object or its rule has changed")
 
-// scan records the lifecycle rules and the day of a bucket's last complete scan. Objects expire only at midnight, so
-// the bucket is not scanned again until one of the two changes.
+// scan records the lifecycle rules and the day of a bucket's last complete scan. Expiry times fall on midnight, so the
+// bucket is not scanned again until one of the two changes.
 type scan struct {
 	rules string
 	day   int64

@@ -178,7 +178,7 @@ func (j *joiner) copyIn(from piece, begin, at int64) error {
 }
 
 // copyDurably copies length bytes between two files, and syncs the destination. io.CopyN uses copy_file_range here, so
-// the chunkservers copy the data among themselves.
+// the chunkservers can copy a large range among themselves.
 func copyDurably(to *os.File, at int64, from *os.File, offset, length int64) error {
 	_, err := to.Seek(at, io.SeekStart)
 	if err == nil {

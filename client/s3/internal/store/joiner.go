@@ -22,9 +22,9 @@ func (one joint) isOf(p part) bool {
 }
 
 // joiner appends the parts of a multipart upload to the file that will become the object while the upload is still
-// running, so that completing it is just a rename. It holds the upload's lock. The index file lists the appended
-// ranges. It may lag behind the data, but claims only durable bytes. The exception is during dropLast, which truncates
-// the data before it removes the last entry.
+// running, so that completing it normally copies no data. It holds the upload's lock. The index file lists the appended
+// ranges. It may lag behind the data, but adds a range only once it is durable. dropLast truncates the data before it
+// removes the last entry, so the index may briefly list a range that is gone.
 type joiner struct {
 	upload
 	file, index *os.File

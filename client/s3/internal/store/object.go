@@ -75,8 +75,8 @@ func openObject(name string) (*object, error) {
 	return found, err
 }
 
-// statObject returns an object's metadata without opening it. It is cheaper than openObject, and also works for files
-// that the gateway can't read.
+// statObject returns an object's metadata, normally without opening it. It is cheaper than openObject, and also works
+// for files that the gateway can't read.
 func statObject(name string) (*object, error) {
 	info, err := os.Lstat(name)
 	return readObject(name, info, err)
@@ -115,9 +115,9 @@ func readObject(name string, info fs.FileInfo, err error) (*object, error) {
 	}
 	if o.record, err = decode(xattr.LGet(name, recordAttr)); errors.Is(err, fs.ErrPermission) {
 		err = nil
-		// If the file seems gone or changed below, it may have been replaced between lstat and getxattr. Open it then, to
-		// read both from one inode.
 	}
+	// If the file seems gone or changed, it may have been replaced between lstat and getxattr. Open it then, to read
+	// both from one inode.
 	if files.IsMissing(err) || o.stamp != "" && o.stamp != stampOf(o.info) {
 		opened, err := openObject(name)
 		if err == nil {

@@ -40,7 +40,7 @@ func (f *partFile) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// ReadFrom forwards to os.File.ReadFrom, so that a copy from another file is done by the chunkservers.
+// ReadFrom forwards to os.File.ReadFrom, so that a copy from another file can be done by the chunkservers.
 func (f *partFile) ReadFrom(from io.Reader) (int64, error) {
 	copied, err := f.file.ReadFrom(from)
 	if f.madeRoom(err) {

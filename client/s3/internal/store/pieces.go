@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// An uploaded part keeps its own file after being appended to the future object, as long as that object is at most
-	// 1/copiedShare of the free space.
+	// Once the future object would exceed 1/copiedShare of the free space, the files of uploaded parts are emptied
+	// after they have been appended to it.
 	copiedShare = 32
 	stepShare   = 4
 	minStep     = 256 << 10

@@ -30,8 +30,8 @@ func targetOf(ctx context.Context, bucket, key string) (target, error) {
 	return target{name, account(ctx), string(header.Peek("If-Match")), string(header.Peek("If-None-Match"))}, err
 }
 
-// check tests If-Match and If-None-Match against the current object. The result can become outdated unless the caller
-// holds the key's lock.
+// check tests If-Match and If-None-Match against the current object. Holding the key's lock keeps other gateways from
+// replacing or removing the object afterwards, but does not stop writers through a mount.
 func (t target) check() error {
 	if t.ifMatch == "" && t.ifNoneMatch == "" {
 		return nil

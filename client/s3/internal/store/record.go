@@ -37,7 +37,8 @@ type record struct {
 	renewed        string // the file's size and mtime, and the date of a copy onto itself; see renew
 }
 
-// content is the metadata that depends on a file's bytes. It is valid only while the file's size and mtime match stamp.
+// content is the metadata that depends on a file's bytes. For an object's file, it is valid only while the file's size
+// and mtime match stamp.
 type content struct {
 	stamp    string
 	etag     string

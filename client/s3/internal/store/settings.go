@@ -15,7 +15,7 @@ import (
 )
 
 // bucketSettings stores a bucket's ACL, policy and other settings in extended attributes, for versitygw's posix back
-// end. It caches them, since every request reads several.
+// end. It caches them, since most requests read several.
 type bucketSettings struct {
 	meta.XattrMeta
 	cache files.Cache[[]byte]
@@ -52,8 +52,9 @@ func (b *bucketSettings) read(dir, setting string) ([]byte, error) {
 	return value, nil
 }
 
-// use is called before each request that names the bucket. On the bucket's first use it restores the settings from a
-// backup attribute, if there is one, and marks the bucket as used, so that no backup is applied later.
+// use is called before the bucket's ACL or policy is read to authorize a request. On the bucket's first use it restores
+// the settings from a backup attribute made for this bucket name, if there is one, and marks the bucket as used, so
+// that no backup is applied later.
 func (b *bucketSettings) use(bucket string) error {
 	info, err := os.Lstat(bucket)
 	if err != nil {

@@ -111,7 +111,7 @@ func account(ctx context.Context) auth.Account {
 	return found
 }
 
-// inParallel calls do for 0 to count-1, and returns the first error.
+// inParallel calls do for 0 to count-1, and returns the first error. After an error, some calls may be skipped.
 func inParallel(count int, do func(int) error) error {
 	var group errgroup.Group
 	var next atomic.Int64

@@ -6,10 +6,10 @@ import java.util.List;
 
 /** A POSIX access control list, as acl(5) describes them. */
 public record Acl(List<Entry> entries) {
-    /** The kind of an entry. The constants are in the order in which an access check considers them. */
+    /** The kind of an entry. The constants are in the order in which a sorted ACL lists its entries. */
     public enum Tag { USER, GROUP, MASK, OTHER }
 
-    /** Permissions are bits: 4 to read, 2 to write, 1 to execute. The file's owner and group have the id {@link #OWN}. */
+    /** Permission bits: 4 read, 2 write, 1 execute. An entry that names no user or group has the id {@link #OWN}. */
     public record Entry(Tag tag, int id, int permissions) {
         public static final int OWN = -1;
 

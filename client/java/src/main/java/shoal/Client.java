@@ -24,9 +24,9 @@ import java.util.TreeMap;
  * A client of one Shoal cluster, which also offers the operations that java.nio.file lacks. For ordinary file access
  * use {@link java.nio.file.Files}, and get the Client from {@link #of} for the rest. Thread-safe.
  *
- * <p>Paths begin at the cluster's root. Symbolic links are followed, except by {@link #remove}, {@link #rename}, {@link
- * #link} and {@link #readlink}. While no server answers, calls wait for up to the option "timeout". A call whose thread
- * is interrupted throws {@link java.io.InterruptedIOException}. Other errors are those of java.nio.file.
+ * <p>Paths begin at the option "root", by default the cluster's root. Symbolic links are followed as in POSIX. While no
+ * server answers, calls wait for up to the option "timeout". Interrupting the thread ends such a wait with {@link
+ * java.io.InterruptedIOException}. Other errors are those of java.nio.file.
  */
 public final class Client implements AutoCloseable {
     /** This process's umask, read once when the class is loaded. */

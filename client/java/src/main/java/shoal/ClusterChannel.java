@@ -21,8 +21,8 @@ import java.util.Objects;
 import java.util.Set;
 
 /**
- * An open file with a position. Interrupting a thread that waits ends the wait, with InterruptedIOException, and does not
- * close the file as it would a local one.
+ * An open file with a position. Interrupting a thread that waits ends the wait with InterruptedIOException, or with
+ * FileLockInterruptionException if it waits for a lock. Unlike with a local file, the interrupt doesn't close the file.
  */
 final class ClusterChannel extends FileChannel {
     private static final int PIECE = 1 << 20; // bytes that transferTo and transferFrom copy at a time

@@ -6,8 +6,8 @@ import java.util.HashMap;
 import java.util.Map;
 
 /**
- * A connection to a cluster, which all clients with the same options share: one thread and one session, however many file
- * systems a program opens. It is closed when the last client leaves.
+ * A connection to a cluster. All clients with the same options share it, with its threads and its session. It is closed
+ * when the last client leaves.
  */
 final class Connection {
     private static final Map<Map<String, String>, Connection> OPEN = new HashMap<>();

@@ -100,7 +100,7 @@ final class Copy {
         }
     }
 
-    /** Copies the data and skips holes. If `byServers`, the servers copy it without sending it through this process. */
+    /** Copies the data and skips holes. If `byServers`, it goes directly from server to server where possible. */
     private static void copyData(OpenFile from, OpenFile into, boolean byServers) throws IOException {
         long size = from.attributes().size();
         long written = 0;
@@ -159,7 +159,7 @@ final class Copy {
     }
 
     /**
-     * Moves within one file system. A move to another quota fails to rename with EXDEV, and is then handled as the
+     * Moves within one file system. If a quota's boundary makes the rename fail with EXDEV, the move is handled as the
      * JDK's default provider handles a move to another device.
      */
     static void moveWithin(ClusterPath source, ClusterPath target, Set<CopyOption> options) throws IOException {

@@ -9,8 +9,9 @@ import java.nio.channels.ClosedChannelException;
 /**
  * A file that is open. Any thread may use it, several at once; closing waits for them.
  *
- * <p>Writes are visible to all clients at once. They are buffered in this process for at most a second, and lost if it is
- * killed before {@link #flush}, {@link #sync} or {@link #close} has returned; after a sync they survive a power cut.
+ * <p>Writes are visible to all clients at once. They are buffered in this process, and sent after about a second. They
+ * can be lost if it is killed before {@link #flush}, {@link #sync} or (unless the option flush_on_close is off) {@link
+ * #close} has returned. After a sync they survive a power cut.
  */
 public final class OpenFile implements Closeable {
     private final String cluster;
@@ -134,8 +135,8 @@ public final class OpenFile implements Closeable {
     }
 
     /**
-     * Copies a range to another file of the same cluster, from server to server. Returns the number of bytes copied,
-     * which is short only at the end of this file.
+     * Copies a range to a file that is open on the same connection, where possible from server to server. Returns the
+     * number of bytes copied, which is short only at the end of this file.
      */
     public long copyTo(long offset, OpenFile to, long toOffset, long size) throws IOException {
         return use(from -> to.use(into -> Native.copyRange(from, offset, into, toOffset, size)));
@@ -155,7 +156,7 @@ public final class OpenFile implements Closeable {
         run(file -> Native.lock(file, 2, offset, size, true)); // F_UNLCK
     }
 
-    /** Closes the file. Throws any error of an earlier buffered write that has not been reported yet. */
+    /** Closes the file. Unless flush_on_close is off, throws any unreported error of an earlier buffered write. */
     @Override
     public void close() throws IOException {
         handle.end();
