@@ -2,8 +2,8 @@
 
 #include <xxhash.h>
 
-// The same hash with the widest vectors that the processor has (xxh_x86dispatch.h). Only some builds of the library
-// have it, such as Debian's for amd64; with others it is null.
+// XXH3 using the widest vector instructions that the processor has (xxh_x86dispatch.h). Only some builds of libxxhash
+// have this function, such as Debian's for amd64. With other builds the weak symbol is null.
 extern "C" [[gnu::weak]] XXH64_hash_t XXH3_64bits_withSeed_dispatch(const void* data, size_t size, XXH64_hash_t seed);
 
 namespace shoal {

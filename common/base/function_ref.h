@@ -11,9 +11,9 @@ namespace shoal {
 template <typename Signature>
 class FunctionRef;
 
-// A non-owning reference to a callable. The callable must live until the function that takes the reference has returned
-// (for a coroutine: has been awaited). Nothing is copied, and a lambda can be written directly in a coroutine call,
-// which is not safe with std::function (see task.h).
+// A non-owning reference to a callable, which is not copied. The callable must live until the function that takes the
+// reference has returned (for a coroutine: has been awaited). A lambda that captures by reference can be written
+// directly in an awaited call; for other lambdas see task.h.
 template <typename R, typename... Args>
 class FunctionRef<R(Args...)> {
  public:

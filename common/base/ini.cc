@@ -23,7 +23,7 @@ bool IsKey(std::string_view key) {
   });
 }
 
-// Where a comment begins: at a `#` behind white space.
+// Returns `value` without its trailing comment, which begins with a `#` at the start or after white space.
 std::string_view WithoutComment(std::string_view value) {
   for (size_t at = value.find('#'); at != value.npos; at = value.find('#', at + 1)) {
     std::string_view before = value.substr(0, at);
@@ -32,7 +32,8 @@ std::string_view WithoutComment(std::string_view value) {
   return value;
 }
 
-// What stands between the quotes that `value` begins with.
+// Returns the text between the double quotes of `value`, with backslash escapes resolved. Requires that `value` begins
+// with a quote.
 Result<std::string> Unquote(std::string_view value, const std::string& where) {
   std::string plain;
   size_t i = 1;

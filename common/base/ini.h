@@ -1,4 +1,4 @@
-// The configuration file: INI without sections.
+// Parser for configuration files, which are INI files without sections.
 #pragma once
 
 #include <string>
@@ -9,29 +9,31 @@
 
 namespace shoal {
 
-// One `key = value` of a file; a plain value.
+// One `key = value` line of a configuration file.
 struct IniEntry {
-  std::string key;  // in small letters
+  std::string key;  // in lower case
   std::string value;
   int line = 0;
   bool quoted = false;
 
-  // The value of a setting that can't hold a `#`, such as a number or an address: without a comment behind it.
+  // Returns the value without a trailing `# comment`. Use it for settings that can't contain `#`, such as numbers and
+  // addresses. A quoted value is returned unchanged.
   std::string Plain() const;
 };
 
-// Parses `key = value` lines; `#` and `;` start comment lines; a value may stand in double quotes, where a
-// backslash takes the next character as it is. Any other line is an error with "FILE:LINE". Reads at most 1 MiB.
-// Byte-order marks, CRLF, no-break spaces around keys and values, and capitals in keys are read as if they weren't
-// there (common/base/saved_text.h).
+// Parses the `key = value` lines of a file. Blank lines, and lines that start with `#` or `;`, are skipped. A value may
+// be in double quotes, within which a backslash escapes the next character. Any other line is an error that names
+// "FILE:LINE". ReadIni refuses files over 1 MiB. Byte-order marks, CRLF, and no-break spaces around keys and values are
+// accepted (common/base/saved_text.h), and keys are case-insensitive.
 Result<std::vector<IniEntry>> ReadIni(const std::string& path);
 Result<std::vector<IniEntry>> ParseIni(const std::string& text, const std::string& path);
 
-// The file that a configuration file calls `name`: a relative one counts from the configuration's own directory. Once
-// it counted from the current one, which is still taken where only that has the file.
+// Returns the path of the file `name`, which the configuration file `config` mentions. A relative name is taken
+// relative to the directory of `config`. For compatibility, it is relative to the working directory if only that has
+// the file.
 std::string FileNamedIn(const std::string& config, const std::string& name);
 
-// The items of a list in a value: between commas, without the blanks around them; empty ones don't count.
+// Splits a comma-separated list, trims white space from the items, and omits empty ones.
 std::vector<std::string> SplitList(std::string_view text);
 
 }  // namespace shoal

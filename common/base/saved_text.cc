@@ -6,7 +6,7 @@ namespace shoal {
 namespace {
 
 constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-// ASCII white space, and the no-break spaces U+00A0, U+202F and U+FEFF. The last doubles as the byte-order mark.
+// Space, tab, CR, LF, and the no-break spaces U+00A0, U+202F and U+FEFF. The last doubles as the byte-order mark.
 constexpr std::string_view kSpaces[] = {" ", "\t", "\r", "\n", "\xc2\xa0", "\xe2\x80\xaf", kByteOrderMark};
 
 }  // namespace

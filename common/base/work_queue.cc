@@ -21,7 +21,7 @@ WorkQueue::~WorkQueue() { Finish(); }
 void WorkQueue::Finish() {
   {
     std::lock_guard lock(mutex_);
-    stopping_ = true;  // so no more are started
+    stopping_ = true;  // no more threads are started from now on
     for (Worker* worker : std::exchange(asleep_, {})) {
       worker->called = true;
       ++searching_;
@@ -74,19 +74,20 @@ Duration WorkQueue::LongestRunning() {
   return now - oldest;
 }
 
-// mutex_ is held.
+// Requires that mutex_ is held.
 void WorkQueue::StartThread() {
   Worker& worker = workers_.emplace_back();
   worker.thread = std::thread([this, &worker] { Run(worker); });
   ++searching_;
 }
 
-// One at a time, and that one calls the next: so threads are added while the others wait for the disk, and not while
-// they wait for a processor. Unlocks.
+// Wakes or starts one worker if work is queued and no worker is about to take it, and releases `lock`. That worker
+// calls this again once it has taken a callback. So threads are added while the others wait for the disk, but not while
+// they wait for a processor.
 void WorkQueue::CallOne(std::unique_lock<std::mutex>& lock) {
   if (queue_.empty() || searching_ > 0 || stopping_) return lock.unlock();
   if (!asleep_.empty()) {
-    Worker* worker = asleep_.back();  // its caches are warmest
+    Worker* worker = asleep_.back();  // the last to fall asleep has the warmest CPU caches
     asleep_.pop_back();
     worker->called = true;
     ++searching_;

@@ -1,4 +1,4 @@
-// WorkQueue: the thread pool for work that may block, and the way there and back for coroutines.
+// WorkQueue: a thread pool for work that may block. OnQueue lets a coroutine run a function there and await the result.
 #pragma once
 
 #include <atomic>
@@ -17,7 +17,8 @@
 
 namespace shoal {
 
-// Is called around each callback of a WorkQueue, on its threads. Begin gives `began`.
+// Measures the callbacks of a WorkQueue. The pool's thread calls Begin before each callback and End after it. End gets
+// the time when the callback was queued, and the time that Begin returned.
 class WorkMeter {
  public:
   using Time = std::chrono::steady_clock::time_point;
@@ -26,8 +27,9 @@ class WorkMeter {
   virtual void End(Time queued, Time began) = 0;
 };
 
-// Starts callbacks in order, on up to `threads` threads; all but the first are made as they are needed. Like the loops,
-// one idle thread yields the processor for `spin` before it sleeps. Any thread may push. The destructor finishes.
+// A thread pool that starts callbacks in FIFO order, on up to `threads` threads. All threads but the first are created
+// on demand. To save wake-ups, one idle thread polls the queue for the duration `spin`, yielding the processor, before
+// it sleeps. Any thread may push work. The destructor runs the remaining work and joins the threads.
 class WorkQueue {
  public:
   static constexpr size_t kDefaultLimit = 100'000;
@@ -41,21 +43,25 @@ class WorkQueue {
     Add(Now(), std::move(work));
     Wake();
   }
-  // Runs `work`, and goes on on `loop`, which is the caller's.
+  // Runs `work` on a thread of the pool, then resumes the calling coroutine on `loop`, which must be the caller's loop.
   Task<void> Await(EventLoop& loop, FunctionRef<void()> work);
-  // These two block, and so are not for loops or callbacks: while the queue is overloaded, and until all is done.
+  // PushWhenRoom blocks while the queue is overloaded, then pushes `work`. WaitUntilIdle blocks until no callback is
+  // queued or running. Don't call either on an event loop or from a callback.
   void PushWhenRoom(Callback work);
   void WaitUntilIdle();
-  // The halves of Push. Work of this queue that is about to end needs no Wake.
+  // The two halves of Push: Add queues `work`, and Wake gets a thread to run it. A callback of this queue that is about
+  // to return needs no Wake, since its own thread looks at the queue next.
   void Add(WorkMeter::Time waiting_since, Callback work);
   void Wake();
-  // Runs what is queued (and what that queues here) and ends the threads. Later work is destroyed, unrun.
+  // Runs the queued callbacks, including any that they queue here, and joins the threads. Work pushed afterwards is
+  // destroyed without being run.
   void Finish();
-  // More is waiting than the limit: whoever can should refuse new requests (kOverloaded). Work that others already
-  // depend on (a forwarded write) is pushed all the same; heads bound how much of it there is.
+  // Returns whether the number of waiting callbacks has reached the limit. Callers should then refuse new requests
+  // (kOverloaded). Push itself ignores the limit, for work that others already depend on, such as a forwarded write.
+  // The first server of each write chain limits the amount of those.
   bool overloaded() const { return size_.load(std::memory_order_relaxed) >= limit_; }
   size_t size() const { return size_.load(std::memory_order_relaxed); }
-  // How long the oldest of the running callbacks has run; 0 if none runs.
+  // Returns how long the oldest running callback has been running, or 0 if none is.
   Duration LongestRunning();
 
  private:
@@ -78,20 +84,21 @@ class WorkQueue {
   const Duration spin_;
   WorkMeter* const meter_;
   std::atomic<size_t> size_{0};
-  std::mutex mutex_;  // guards what follows
+  std::mutex mutex_;  // guards the members below
   size_t max_threads_;
   std::deque<Queued> queue_;
   std::deque<Worker> workers_;
   std::vector<Worker*> asleep_;
-  size_t searching_ = 0;   // workers that will look at the queue without being called
+  size_t searching_ = 0;   // number of workers that will look at the queue without being woken
   size_t unfinished_ = 0;  // callbacks that are queued or running
   std::condition_variable ended_;
   bool stopping_ = false;
 };
 
-// `OnQueue work(loop, queue, [&] { return file.Read(...); }); auto result = co_await work;`: runs the function on a
-// thread of the queue and resumes the coroutine on its loop. Must be a named local (task.h). The function's result is
-// not void. The coroutine must live until then.
+// Runs a function on a thread of the queue, and resumes the awaiting coroutine on its loop with the result. Example:
+// `OnQueue work(loop, queue, [&] { return file.Read(...); }); auto result = co_await work;`
+// The OnQueue must be a named local variable (see task.h), and the function must not return void. The coroutine must
+// not be destroyed while it waits.
 template <typename Queue, typename F>
 class OnQueue {
  public:

@@ -19,8 +19,8 @@ class AddressMemory {
   ~AddressMemory();
 
   const std::vector<Address>& members() const { return members_; }
-  // Saves the metaserver addresses that the primary has reported (just its own if it has no standbys). The file is
-  // written in the background.
+  // Saves the metaserver addresses that the primary has reported (just its own if it has no standbys). No file is
+  // created if all of them are configured anyway. The file is written in the background.
   void Learn(const ClusterKey& key, const std::vector<Address>& members);
 
  private:

@@ -1,5 +1,5 @@
-// The client name that a `shoal` command gives to servers. They recognize it, and keep no history of such short-lived
-// clients.
+// The client name that a `shoal` command gives to servers. The metaserver recognizes it, and records no events when the
+// sessions of such short-lived clients open and close.
 #pragma once
 
 #include <unistd.h>

@@ -15,8 +15,8 @@ namespace shoal {
 using ListReplicas = FunctionRef<std::vector<pb::ReplicaReport>(ChunkId from, size_t max)>;
 
 // Compares the digest of each requested range of chunk ids with the local replicas, and lists the replicas of ranges
-// that differ or have a bad one. Blocks while `list` runs; any thread may call it. Fails with kInvalidArgument if the
-// ranges are missing or not ascending.
+// that differ or have a bad one. Stops early if the list gets too long; the response's `last` says where. Blocks while
+// `list` runs; any thread may call it. Fails with kInvalidArgument if the ranges are missing or not ascending.
 Result<pb::CompareReplicasResponse> CompareReplicas(const pb::CompareReplicasRequest& request, ListReplicas list);
 
 }  // namespace shoal

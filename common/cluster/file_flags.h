@@ -12,8 +12,8 @@
 
 namespace shoal {
 
-// The extended attribute that holds the chattr flags. It can't clash with a name from setxattr(2), since those begin
-// with a namespace that the kernel knows.
+// The extended attribute that holds the chattr flags. Its name is outside the namespaces of xattr(7), such as "user.",
+// so it does not clash with the attributes that programs set.
 inline constexpr std::string_view kFlagsXattr = "shoal.flags";
 // What setcap(8) sets. A file loses it when its content or owner changes.
 inline constexpr std::string_view kCapabilityXattr = "security.capability";

@@ -21,7 +21,8 @@ constexpr Duration kSilence = 1300ms;
 constexpr Duration kProbeEvery = 50ms;
 constexpr Duration kLongSilence = 10s, kSlowProbeEvery = 500ms;
 constexpr Duration kAnswerTime = 2s;
-// Timeout for asking the other addresses which cluster they belong to. A dead address delays a new client by this much.
+// Timeout for asking the other addresses which cluster they belong to. A dead address delays a new client by up to this
+// much.
 constexpr Duration kCompareTime = 500ms;
 constexpr size_t kMaxAddresses = 64;
 
@@ -331,7 +332,7 @@ void Metaservers::Look() {
   const Duration silent = Now() - confirmed_;
   if (connection && Now() >= NextQuestion() && !entries_[turn_].asking) tasks_.Spawn(Confirm(turn_, connection));
   // In a cluster with many clients, a client that has lost its connection first tries the metaserver addresses one at a
-  // time, instead of asking all at once. That takes half as many handshakes.
+  // time, instead of asking all at once. That takes fewer handshakes.
   const bool walks = IsCrowd(jitter_) && silent < Silence() + queue_time();
   const bool found = connection ? silent < Silence() : walks || (entries_[turn_].leads && silent < ConfirmEvery());
   for (size_t index = 0; index < size(); ++index) {

@@ -29,7 +29,8 @@ namespace shoal {
 // belongs to a different cluster, neither is used. A metaserver that rejects the key is skipped as long as another may
 // accept it. A client refuses a metaserver whose metadata predates a restore that this machine has already seen.
 //
-// Owner: a client's Session, a chunkserver's Control, or a command. Lives on `loop`; call every function there.
+// Owner: a client's MetaLink, a chunkserver's Control, a metaserver that joins as a standby, or a command. Lives on
+// `loop`; call every function there.
 class Metaservers {
  public:
   // Requires at least one address. Requests that the metaserver sends go to `dispatcher`, which may be null.
@@ -42,20 +43,22 @@ class Metaservers {
     on_connect_ = std::move(callback);
   }
   // Returns the live connection, or connects to the current address. After a failure, the next call normally tries the
-  // next address. Errors are those of Channel::Get and of the OnConnect callback, and:
+  // next address. Errors include those of Channel::Get and of the OnConnect callback, and:
   // - kBadMessage: a chunkserver answered.
-  // - kNotReady: a standby answered.
-  // - kWrongCluster: the addresses belong to two clusters, or the caller is a server and has reached another cluster. A
-  //   client gets kUnavailable in the second case, and so keeps waiting for its own cluster.
+  // - kNotReady: a metaserver answered that is not the serving primary.
+  // - kWrongCluster: the addresses belong to two clusters, or another cluster than this process's has answered.
+  // - kOldIncarnation: the metaserver's metadata predates a restore that this machine has seen.
   // - kAuthFailed: no address is left that may accept the key.
+  // So that the caller keeps waiting for its own cluster, kBadMessage and kWrongCluster become kUnavailable if that
+  // cluster has standbys. A client that knows its cluster gets kUnavailable for kWrongCluster even without standbys.
   Task<Result<std::shared_ptr<Connection>>> Get(Duration timeout);
   // The live connection or null.
   std::shared_ptr<Connection> current() const { return entries_[turn_].channel.current(); }
   // Drops the current connection and moves on to the next address. Does nothing if there is only one address.
   void Next();
 
-  // Sets the maximum random delay before reconnecting. The metaserver chooses it (OpenSessionResponse.jitter_ms),
-  // longer the more clients there are. It also lengthens this class's polling intervals and timeouts.
+  // Sets the maximum random delay before reconnecting. The metaserver chooses it (`jitter_ms` in its answers), longer
+  // in a larger cluster. It also lengthens this class's polling intervals and timeouts.
   void SetJitter(Duration jitter);
   Duration jitter() const { return jitter_; }
   // Notes that the connected metaserver has answered a request that only a primary answers. In a cluster with many
@@ -89,7 +92,7 @@ class Metaservers {
     bool asking = false;
     // This metaserver has answered on `probe` that it is not the primary, and none has answered as the primary since.
     bool stands_by = false;
-    bool leads = false;  // this metaserver has answered as the primary, and no attempt to use it has failed since
+    bool leads = false;  // this metaserver has answered as the primary, and has not been given up since
   };
 
   size_t Add(const Address& address);
@@ -121,7 +124,7 @@ class Metaservers {
   size_t turn_ = 0;
   // The highest term (a number that rises with each takeover) in which a primary was seen; 0 if there are no standbys.
   uint64_t term_ = 0;
-  // The last committed transaction and the term of the last log entry, as the primary last reported them.
+  // The last applied transaction and the term of the last log entry, as the primary last reported them.
   uint64_t seen_txn_ = 0, seen_term_ = 0;
   SteadyTime confirmed_;  // when the connected metaserver last proved to be the primary
   SteadyTime told_;       // when the primary last answered a WHO_LEADS request

@@ -19,7 +19,7 @@ constexpr size_t kStreamBytes = 16 << 20, kStreamPiece = 128 << 10;
 constexpr Duration kQuickProbe = 100ms;
 // A probe that times out after transferring more than this (more than one ordinary packet) counts as slow, not failed.
 constexpr size_t kProgressBytes = 2 << 10;
-// Pause this many times as long as a probe took before the next one, to leave a slow link free for data.
+// The time between probes grows as this multiple of a probe's duration, to leave a slow link free for data.
 constexpr int kRestFactor = 8;
 
 uint32_t CeilMilliseconds(Duration time) {

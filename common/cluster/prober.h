@@ -16,9 +16,9 @@ inline constexpr uint32_t kFailedProbes = 2;
 // capped at this value unless the write hangs. The metaserver takes a time this long to mean that the disk is loaded.
 inline constexpr Duration kBusyProbe = 900ms;
 
-// Probes the network links to chunkservers. About once a second, on a connection of its own, each target gets a small
-// message and then one larger than any packet, and echoes both. A probe that times out while its bytes still move
-// counts as slow, not as failed. Lives on `loop`; its owner must call Stop.
+// Probes the network links to chunkservers. Once a second, or less often on a slow link, each target gets a small
+// message and then one larger than any packet, on a connection of its own, and echoes both. A probe that times out
+// while its bytes still move counts as slow, not as failed. Lives on `loop`; its owner must call Stop.
 class Prober {
  public:
   using Targets = google::protobuf::RepeatedPtrField<pb::ProbeTarget>;

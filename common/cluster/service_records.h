@@ -35,7 +35,7 @@ inline bool IsPlaceXattr(std::string_view name) {
   return name == "user.shoal.s3.made" || name == "user.shoal.s3.arrived";
 }
 
-// The name of the S3 gateway's internal directories. Change feeds leave them out.
+// The name of the S3 gateway's internal directories. Change feeds leave them out, unless asked for a path in one.
 inline constexpr std::string_view kGatewayDirectory = ".shoal-s3";
 
 }  // namespace shoal

@@ -46,8 +46,8 @@ std::optional<State> FromWord(std::string_view word) {
 
 enum class ServerState {
   kLive,  // connected, with a valid lease
-  // The chunkserver is disconnected, silent, or barred until it deletes outdated replicas. Its lease may not have
-  // expired, so it may still be serving clients.
+  // The chunkserver is disconnected, silent, suspended because others can't use it, or barred until it deletes outdated
+  // replicas. Its lease may not have expired, so it may still be serving clients.
   kSuspect,
   kDead,         // serves nothing: its process ended, or its lease and the safety margin have expired
   kMaintenance,  // only in reports: suspect or dead during maintenance that an operator has announced
@@ -108,7 +108,7 @@ enum class BalancerState {
   kPlanning,
   kMoving,
   kWaiting,
-  kStuck,    // no server can take the replicas that are left on draining servers
+  kStuck,    // a server can't be drained, typically because no other can take its replicas
   kStopped,  // an operator has stopped the balancer
 };
 constexpr auto WordsOf(BalancerState) {
@@ -135,7 +135,7 @@ enum class ScrubVerdict {
   kBad,
   kMissing,
   kStale,
-  kDifferent,    // differs from other replicas, though it matches its checksums
+  kDifferent,    // matches its own checksums, but differs from other replicas or from a part's recorded digest
   kNotCompared,  // the replicas were not compared, typically because the chunk is being written
   kNotRead,      // the replicas were not read, because the chunk is being recovered or its replicas are changing
   kUnreachable,

@@ -34,7 +34,7 @@ class RowSolver {
   PartSet Known(uint32_t row) const { return rows_[row - wanted_.first].known; }
   // Returns the parts that were found to have wrong blocks.
   PartSet wrong() const { return wrong_; }
-  // Returns the wanted blocks, with zeros for unsolved ones. No call may follow this one.
+  // Returns the wanted blocks, with zeros for unsolved ones. Afterwards, call only the const functions.
   Buffer Finish();
 
  private:

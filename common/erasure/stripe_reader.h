@@ -31,8 +31,8 @@ struct StripeBlocks {
 // Options for a StripeReader.
 struct StripeReadOptions {
   Duration timeout = 2s;  // how long to wait for a part before asking another one too
-  // If set, a read lists undecodable blocks in StripeBlocks::lost instead of failing. It still fails if fewer than k
-  // parts exist, since the missing ones may come back with their disk.
+  // If set, a read lists undecodable blocks in StripeBlocks::lost instead of failing. It still fails if a part that
+  // might help does not answer, or if fewer than k parts exist, since the missing ones may come back with their disk.
   bool accept_lost = false;
   uint32_t rotation = 0;                    // selects the parity part to try first, to spread the load of many readers
   std::shared_ptr<StripeTableSlot> slot{};  // shared cache of the checksum table; null: the reader makes its own
@@ -54,8 +54,8 @@ class StripeReader {
   // Returns the chunk's table of block checksums. It is read from the end of a parity part, or assembled from the
   // fragments that all parts have.
   Task<Result<StripeTable>> Table();
-  // Reads `count` blocks of the chunk, at most kMaxIo bytes. Blocks past its end read as holes. A range within one
-  // healthy part takes one request and no copy.
+  // Reads `count` blocks of the chunk, at most kMaxIo bytes. Blocks past its end read as holes. Once the checksum table
+  // is cached, a range within one healthy part takes one request and no copy.
   Task<Result<StripeBlocks>> Read(uint32_t first, uint32_t count);
 
  private:

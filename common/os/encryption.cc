@@ -109,7 +109,7 @@ void WatchForLocking(const std::string& path) {
 }
 
 // Uses _exit, because an orderly stop would have to write to the locked directory. That is no worse than a kill, in
-// which a server loses nothing.
+// which a server loses nothing that it has acknowledged.
 void ExitIfLocked() {
   const int error = errno;
   for (const EncryptedDirectory* directory = watched_for_locking; directory; directory = directory->next) {

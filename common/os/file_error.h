@@ -1,6 +1,6 @@
-// Translates the errno of a local file operation; no other code should interpret one. Disks and file systems report
-// damage under many names (ENODATA for a bad sector, EBADMSG for a damaged inode), some of which mean something else in
-// Shoal's protocol.
+// Translates the errno of a read, write or sync of a local file; no other code should interpret one. Disks and file
+// systems report damage under many names (ENODATA for a bad sector, EBADMSG for a damaged inode), some of which mean
+// something else in Shoal's protocol.
 #pragma once
 
 #include <string_view>

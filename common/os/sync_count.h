@@ -1,4 +1,4 @@
-// How often this process has asked the operating system for a sync of any kind (files.h).
+// Counts the syncs of any kind that this process has asked the operating system for through files.h.
 #pragma once
 
 #include "common/base/metrics.h"

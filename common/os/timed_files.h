@@ -9,8 +9,8 @@
 
 namespace shoal {
 
-// Forwards all calls to `inner`. A call on a path at or below `directory` fails with kTimeout after `limit`, but may
-// still take effect later. Until the hung call returns, all other calls in the directory fail at once. Not thread-safe,
+// Forwards calls to `inner`. A call on a path at or below `directory` fails with kTimeout after `limit`, but may still
+// take effect later. Until the hung call returns, all other calls in the directory fail at once. Not thread-safe,
 // except for SetLimit.
 class TimedFiles final : public Files {
  public:

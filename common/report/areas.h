@@ -13,7 +13,7 @@ class OwnerUsage;
 namespace shoal {
 
 // Returns the used fraction of the directory's byte limit or file limit, whichever is higher. 1 or more means that a
-// limit is reached; 0 is returned if there is no limit.
+// limit is reached; 0 is returned if there is no limit, or the usage is still being counted.
 double QuotaFill(const pb::AreaInfo& area);
 // Returns whether the quota is at least 90% used, or at least half used and, at the recent rate, full within a day.
 bool IsQuotaNear(const pb::AreaInfo& area);

@@ -1,4 +1,4 @@
-// Serializes all JSON that the command line and the metaserver's web page put out.
+// Serializes the JSON answers of the command line and of the metaserver's web page.
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>

@@ -27,6 +27,7 @@ Status AddLeftOut(const AskServers& servers, const AskClients& clients, pb::Clus
 // These count a server's disks, including those whose details the status omits.
 uint32_t DisksOf(const pb::ServerStatus& server);
 uint32_t DisksIn(const pb::ServerStatus& server, DiskCondition condition);
+// Returns how many sessions the status omits from its list.
 uint32_t ClientsLeftOut(const pb::ClusterStatusResponse& status);
 
 // Joins the first `most` names and counts the rest: "a, b and 7 more".

@@ -1,4 +1,4 @@
-// Formats the state of the primary and standby metaservers for `shoal status` and the web page.
+// Formats the state of the primary and standby metaservers as text and JSON.
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>

@@ -48,7 +48,7 @@ Json TroubledJson(const pb::ClusterStatusResponse& status) {
   return files;
 }
 
-// What is new in the metaserver's own words; the rest of the answer is as it always was.
+// Returns the status JSON's fields for health checks, copy counts, activity, recovery and rebalancing.
 Json OverviewJson(const pb::TopResponse& top) {
   const pb::Overview& overview = top.overview();
   Json checks = Json::array(), copies = Json::array();
@@ -145,7 +145,7 @@ Assessment AssessCluster(const pb::Overview& overview) {
   return Assess(std::ranges::any_of(overview.checks(), is_trouble), overview.status().not_known());
 }
 
-// ---- for people ----
+// ---- text output ----
 
 std::string HealthText(const pb::Overview& overview, bool all) {
   const Assessment assessment = AssessCluster(overview);
@@ -172,7 +172,8 @@ std::string HealthText(const pb::Overview& overview, bool all) {
   return text;
 }
 
-// Rows: copies wanted, columns: copies present.
+// Returns a table of the numbers of replicated chunks, with a row for each number of copies wanted and a column for
+// each number of copies present.
 std::string CopiesText(const pb::Overview& overview) {
   std::map<uint32_t, std::map<uint32_t, uint64_t>> rows;
   std::set<uint32_t> columns;
@@ -194,10 +195,10 @@ std::string CopiesText(const pb::Overview& overview) {
   return "\n" + table.Text("  ");
 }
 
-// Why nothing is copied although copies are missing.
+// Returns a line that explains why no repair is running although chunks lack copies.
 std::string WaitingText(const pb::Overview& overview) {
   const uint64_t waiting = overview.recovery().waiting();
-  if (waiting == 0) return "waiting for servers that are down\n";  // of a metaserver that does not count them
+  if (waiting == 0) return "waiting for servers that are down\n";  // an older metaserver does not count them
   const bool readable = waiting > overview.status().chunks_unavailable() + overview.status().chunks_lost();
   if (AreShortOfParts(overview)) {
     return readable ? "waiting for another machine with free space, for the missing copies or parts\n"
@@ -235,7 +236,8 @@ std::string Ago(int64_t ns) {
   return FormatDuration(std::chrono::floor<std::chrono::seconds>(TimeBetween(ns, WallClock()))) + " ago";
 }
 
-// Empty: it is turned off, or the metaserver is older.
+// Describes the metadata backup that is stored on chunkservers. Returns "" if that is turned off, or the metaserver is
+// too old to have it.
 std::string ClusterBackupText(const pb::ClusterBackupState& backup) {
   if (backup.mode() == pb::ClusterBackupState::NOT_STARTED)
     return "chunkservers keep no backup; to start: shoal meta backup --to-cluster";
@@ -256,7 +258,8 @@ std::string ClusterSpaceText(const pb::ClusterStatusResponse& status) {
   std::string text = fmt::format("{} = {} used by Shoal + ", FormatSize(capacity), FormatSize(status.used_bytes()));
   if (status.other_bytes() > 0) text += FormatSize(status.other_bytes()) + " by other files + ";
   text += FormatSize(status.free_bytes()) + " free";
-  text += fmt::format(" ({} full)", fill);  // before the reserve, which df leaves out too
+  // The percentage ignores reserved space, as df's does, so print it before the reserved space.
+  text += fmt::format(" ({} full)", fill);
   return capacity > known ? fmt::format("{} + {} reserved", text, FormatSize(capacity - known)) : text;
 }
 
@@ -288,7 +291,8 @@ std::string ServersText(const pb::ClusterStatusResponse& status) {
          FormatSize(server.used_bytes()), server.has_other_bytes() ? FormatSize(server.other_bytes()) : "-",
          FormatSize(server.free_bytes()), std::to_string(server.replicas()), std::to_string(server.load()),
          server.rack().empty() ? "-" : server.rack()});
-    if (server.capacity_bytes() == 0) std::fill(cells.begin() + 2, cells.begin() + 8, "-");  // it has not reported
+    // The server has reported no capacity, so show dashes for its space and copies.
+    if (server.capacity_bytes() == 0) std::fill(cells.begin() + 2, cells.begin() + 8, "-");
     if (classes) cells.push_back(server.storage_class().empty() ? "-" : server.storage_class());
     table.Row(std::move(cells));
   }

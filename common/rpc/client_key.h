@@ -12,7 +12,7 @@
 
 namespace shoal {
 
-// The lines of a client key file that only describe the key for people.
+// The lines of a client key file that describe the key for people. They grant no rights.
 inline constexpr std::string_view kAboutClient[] = {"client", "serial", "rights", "until"};
 // The uid or gid that replaces root's under ClientRights.root_squash.
 inline constexpr uint32_t kNobody = 65534;

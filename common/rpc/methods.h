@@ -10,11 +10,12 @@ namespace shoal {
 // Flags that describe an RPC method; most methods have several. A new method needs a row in the table in methods.cc, or
 // the build fails.
 enum MethodTrait : uint32_t {
-  // Begins a change of names, attributes or files, and is refused while the file system is read-only. Methods that
-  // finish a change begun earlier (a write grant, a commit of a size) are not refused.
+  // Begins a change of names, attributes or files, and is refused while the file system is read-only (except for an
+  // OPEN that changes nothing). Methods that finish a change begun earlier (a write grant, a commit of a size) are not
+  // refused.
   kChanges = 1 << 0,
   // Frees space, and so is still allowed if the file system is read-only merely because the metadata's disk is nearly
-  // full.
+  // full, as long as half of that disk's reserved space is left.
   kFreesSpace = 1 << 1,
   // Changes the metadata in one transaction, which the metaserver may lose in a power cut. The client keeps the request
   // and its answer until the change is durable, and replays them (HAND_IN) if it was lost.
@@ -26,15 +27,15 @@ enum MethodTrait : uint32_t {
   // Some requests of this method discard data (O_TRUNC, a smaller size, a hole). Check the request before repeating it:
   // another client may have written meanwhile.
   kMayDiscard = 1 << 5,
-  // Used to flush the writes that a client has cached under a lease. Other clients' requests may be waiting for that
-  // flush, so this method never waits for those requests.
+  // Used to flush the writes that a client has buffered. The client reserves some of its request slots for these
+  // methods, since its other requests may be waiting for that flush and could occupy all slots.
   kWritesOut = 1 << 6,
   // Opens a file: its answer is an OpenResponse.
   kOpens = 1 << 7,
   // An order to a chunkserver: only the metaserver may give it.
   kOrder = 1 << 8,
-  // Who may call the method. With neither flag, only holders of the cluster key. kForClients: also holders of a client
-  // key (common/rpc/client_key.h). kForWriters: also holders of a client key that is not read-only.
+  // Who may call the method, besides holders of the cluster key. kForClients: holders of a client key
+  // (common/rpc/client_key.h) that is not just for monitoring. kForWriters: those of them whose key is not read-only.
   kForClients = 1 << 9,
   kForWriters = 1 << 10,
   // May be called on a snapshot (Caller.snapshot).

@@ -35,7 +35,8 @@ struct PlainNetworks {
 
   // Parses the words of the setting `plain`: subnets, or "none" alone. An error names the offending word.
   static Result<PlainNetworks> Parse(const std::vector<std::string>& words);
-  // Returns the subnets, such as "10.0.0.0/24, fd00::/8", or "" if only connections within one machine are unencrypted.
+  // Returns the subnets, such as "10.0.0.0/24, fd00::/8". Returns "" if only connections within one machine are
+  // unencrypted, and "none" if not even those are.
   std::string ToString() const;
   // Returns whether a connection between these IP addresses may be unencrypted.
   bool Allow(std::string_view local, std::string_view remote) const;

@@ -2,9 +2,9 @@
 //
 // There are no certificates, so there is nothing to issue or renew. The client sends its identity, encrypted ("sealed")
 // with a key derived from the cluster key. The connection's pre-shared key is a keyed hash of that identity under the
-// cluster key. So every server can authenticate any holder of the key, while an eavesdropper can neither read the
-// identity nor link two connections. An ephemeral key exchange keeps the traffic secret from anyone who gets the
-// cluster key later.
+// cluster key. So every server can authenticate any holder of the key, while an eavesdropper can't read the identity. A
+// holder of the cluster key seals its identity anew for each connection; a client key sends the same bytes each time.
+// An ephemeral key exchange keeps the traffic secret from anyone who gets the cluster key later.
 #pragma once
 
 #include <memory>
@@ -29,7 +29,7 @@ struct KnownPeer {
   uint64_t key = 0;  // KeyId of the cluster key from which `secret` is derived
 };
 // Decrypts a peer's identity and derives its secret. Fails with kAuthFailed if it was not encrypted with a key of this
-// cluster, or carries restrictions that this version does not know.
+// cluster, or carries restrictions that this version does not know, and with kBadMessage if it is malformed.
 Result<KnownPeer> OpenPeer(const ClusterKey& key, std::string_view sealed);
 
 // One end of a TLS handshake. It does no I/O itself. A connection owns it until the handshake is done, and uses it on
@@ -70,13 +70,13 @@ class TlsHandshake {
   Status set_up_;
 };
 
-// FilledIdentity serializes an identity, padded so that its length reveals nothing. PeerSecret derives the pre-shared
-// key from those bytes.
+// FilledIdentity serializes an identity, padded to hide its length; a client key's long list of rights may exceed the
+// padding. PeerSecret derives the pre-shared key from those bytes.
 std::string FilledIdentity(pb::PeerIdentity identity);
 ClusterKey::Secret PeerSecret(const ClusterKey::Secret& cluster, std::string_view identity);
 
-// These encrypt and decrypt an identity for the wire. OpenIdentity fails with kAuthFailed if it was encrypted with
-// another cluster key, or altered.
+// These encrypt and decrypt an identity for the wire. OpenIdentity fails with kBadMessage if the size or format byte is
+// wrong, and with kAuthFailed if it was encrypted with another cluster key, or otherwise altered.
 std::string SealIdentity(const ClusterKey& key, std::string_view identity);
 Result<std::string> OpenIdentity(const ClusterKey::Secret& key, std::string_view sealed);
 

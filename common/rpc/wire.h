@@ -39,7 +39,8 @@ struct OutFrame {
 // Flow control bounds the memory that peers can tie up in a server. Each connection has a limit, its credit, for
 // requests in progress plus unsent answers, and is not read while it exceeds that. When all connections together have
 // too many unsent answers, each gets a lower limit for those. A peer that stops reading, or stalls in the middle of a
-// frame, is disconnected after 30 s without progress, or after 2 s when all connections together use too much memory.
+// frame, is disconnected after 30 s without progress, or after 2 s if it ties up much memory while all connections
+// together use too much.
 class Wire : public std::enable_shared_from_this<Wire> {
  public:
   enum class Ending { kClean, kBroken, kInHandshake };
