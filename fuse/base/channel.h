@@ -13,8 +13,8 @@
 
 namespace shoal::fuse {
 
-// The first word of each message. The two ends may be of any two versions, so words are only ever added, and unknown
-// ones are ignored.
+// The first word of each message. The two ends may be of any two versions, so words are only ever added, and an unknown
+// one is ignored or answered with kFailed.
 namespace word {
 // Sent by the keeper (the supervisor process) to a worker (the process that serves the mount).
 // text: EncodeOptions; the first message to a worker that was exec'd.
@@ -31,8 +31,8 @@ inline constexpr std::string_view kRetire = "retire";
 inline constexpr std::string_view kStop = "stop";
 // Sent by a worker to its keeper.
 inline constexpr std::string_view kAttach = "attach";  // carries the Place and descriptor of an Attachment
-// The worker process now serves the mount. The mount's first worker also sends the device number and the mount's
-// descriptors (HandoverFds).
+// The worker process now serves the mount. The text is the device number, and the mount's first worker also sends the
+// mount's descriptors (HandoverFds). Both are left out if another mount's process serves this one.
 inline constexpr std::string_view kServing = "serving";
 // The file system is unmounted, and the worker is flushing its writes.
 inline constexpr std::string_view kEnding = "ending";

@@ -1,5 +1,6 @@
-// What an unmounting process wants of the one that serves: abstract Unix sockets that are named after the mount's
-// device number. One is connected as long as that process lives, another until it has written out what it has gathered.
+// Control sockets, through which an unmounting process waits for the process that serves the mount. They are abstract
+// Unix sockets, named after the mount's device number. A connection to one lasts as long as the serving process. A
+// connection to another lasts until that process has flushed its buffered writes.
 #pragma once
 
 #include <functional>
@@ -12,58 +13,64 @@
 
 namespace shoal::fuse {
 
-// True: `fd` has something to say. False: the time is over.
+// Waits until `fd` is readable or has an error, and returns true. Returns false if `timeout` passes first.
 bool PollFor(int fd, Duration timeout);
 
-// The mount's end. Owner: the mount's main function. On its loop, which it must not outlive.
+// The listening side of the control sockets, in the process that serves the mount. Owner: MountProcess. Runs on its
+// event loop, which it must not outlive.
 class ControlSocket {
  public:
-  // `write_out` is given the connection of each who waits for that, to be closed when it is done.
-  // Fails while a process whose mount had the same device number still has the names.
+  // Starts listening. For each process that connects to wait for a flush, `write_out` gets the connection, and must
+  // close it when the flush is done. Fails while the process of an earlier mount with the same device number still has
+  // the sockets' names.
   Status Listen(EventLoop& loop, const std::string& device, const std::string& cluster,
                 std::function<void(Descriptor)> write_out);
-  // What could not be written, to all who wait for the end of this process.
+  // Reports the data loss `loss` to all processes that are waiting for this process to exit.
   void TellLoss(const Error& loss);
-  // The file system has ended: the next one with its device number may have the names. Who is connected stays so.
+  // Frees the sockets' names after the unmount, so that the next mount with this device number can use them. Existing
+  // connections stay open.
   void Release();
 
  private:
   void Accept();
   void AcceptWriteOut();
-  Descriptor ends_, writes_;  // listen
-  Descriptor cluster_;        // for ServesCluster
+  Descriptor ends_, writes_;  // listening sockets, for waiting for this process's exit and for a flush
+  Descriptor cluster_;        // bound to a name with the cluster's id, which ServesCluster looks for
   std::vector<Descriptor> connections_;
   std::function<void(Descriptor)> write_out_;
 };
 
-// Whether the process of the mount on `device` says that it serves this cluster. It never waits.
+// Returns whether the process that serves the mount on `device` says that it belongs to `cluster`. Never blocks.
 bool ServesCluster(const std::string& device, const std::string& cluster);
 
-// The same to one who waits until all is written. With kUnavailable, it is written but not synced.
+// Reports the data loss `loss` to the waiting process on `socket`. The code kUnavailable means that the data was
+// written but not synced.
 void TellLoss(int socket, const Error& loss);
-// Waits until the process that serves the mount on `device` has written out what it has gathered.
-// kTimeout: the time is over; kIo: some of it could not be written; kUnavailable: there is none, or it has ended;
-// kNotReady: it is written, but could not be synced.
+// Waits until the process that serves the mount on `device` has flushed its buffered writes. Fails with kTimeout after
+// `timeout`, with kIo if some data could not be written, with kNotReady if it was written but not synced, and with
+// kUnavailable if there is no such process or it has ended.
 Status WaitForWriteOut(const std::string& device, Duration timeout);
 
-// The other end: connects to the process that serves the mount on `device`. Any thread. A plain owner of a descriptor.
+// Watches the process that serves the mount on `device`, by connecting to its control socket. Usable on any thread.
 class MountWatch {
  public:
   explicit MountWatch(const std::string& device);
 
   bool connected() const { return static_cast<bool>(socket_); }
-  int pid() const { return pid_; }  // 0: unknown
-  // It was killed, and is still there: the kernel keeps one of its threads.
+  int pid() const { return pid_; }  // the serving process's id, or 0 if unknown
+  // Returns whether the serving process was killed or is a zombie, but still exists, as when one of its threads is
+  // stuck in the kernel.
   bool killed() const;
-  // It has ended, or has begun to close its descriptors.
+  // Returns whether the serving process has ended or is exiting.
   bool ending() const;
-  // Waits for the end of that process. Errors: kTimeout, kIo and kNotReady, as of WaitForWriteOut.
+  // Waits until the serving process has ended. Fails with kTimeout after `timeout`, with kIo if that process could not
+  // write some data, and with kNotReady if it could not sync it.
   Status WaitForEnd(Duration timeout);
 
  private:
   Descriptor socket_;
   int pid_;
-  Descriptor process_;  // a pidfd; none: the kernel gave none
+  Descriptor process_;  // a pidfd for the serving process; empty if none could be opened
 };
 
 }  // namespace shoal::fuse

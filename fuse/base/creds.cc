@@ -21,7 +21,7 @@
 namespace shoal::fuse {
 namespace {
 
-// What follows `key` on its line.
+// Returns the rest of the first line in `status` that starts with `key`, or "" if there is none.
 std::string_view LineOf(std::string_view status, std::string_view key) {
   for (size_t from = 0; from < status.size();) {
     size_t end = std::min(status.find('\n', from), status.size());
@@ -58,7 +58,8 @@ bool IsInOurUserNamespace(uint32_t pid) {
          stat(("/proc/" + std::to_string(pid) + "/ns/user").c_str(), &theirs) == 0 && ours.st_ino == theirs.st_ino;
 }
 
-// Null: it has no capabilities and can't take any into effect, as most processes.
+// Reads the capabilities of process `pid`, whose /proc/PID/status text is `status`. Returns null if its permitted set
+// is empty, as for most processes.
 std::shared_ptr<const client::Privileges> ReadPrivileges(uint32_t pid, std::string_view status) {
   if (!MaskOf(status, "CapPrm:")) return nullptr;
   auto privileges = std::make_shared<client::Privileges>();
@@ -78,7 +79,7 @@ const client::Privileges& PrivilegesOf(const client::Cred& cred) {
   return cred.privileges ? *cred.privileges : kNone;
 }
 
-// The number of the system call that the thread waits in; nothing where we may not know.
+// Returns the number of the system call in which the thread is blocked, or nullopt if /proc does not tell us.
 std::optional<long> CallOf(uint32_t thread) {
   const std::string text = ReadSystemCall(thread);
   if (text.empty()) return std::nullopt;
@@ -108,9 +109,9 @@ client::Cred ReadCred(uint32_t uid, uint32_t gid, uint32_t pid) {
   cred.uid = uid;
   cred.gid = gid;
   const std::string status = pid ? ReadProcStatus(pid) : std::string();
-  const std::vector<uint32_t> users = NumbersOf(LineOf(status, "Uid:"));  // the last one counts for files
-  // The kernel gives no number to a process that it can't name here; and where it acts for somebody else (knfsd), /proc
-  // tells of the thread that does it.
+  const std::vector<uint32_t> users = NumbersOf(LineOf(status, "Uid:"));  // the last is the file system uid
+  // Mark the caller's groups and capabilities as unknown in two cases. The kernel sends pid 0 for a process outside our
+  // pid namespace. And if it acts for another user, as knfsd does, /proc describes the kernel's thread instead.
   if (pid == 0 || (!users.empty() && users.back() != uid)) {
     cred.privileges = std::make_shared<client::Privileges>(client::Privileges{.unseen = true});
     return cred;
@@ -143,7 +144,7 @@ std::vector<client::Cred> StandInsFor(const client::Cred& user, uint32_t owner, 
 }
 
 std::optional<client::Cred> AnyUserWhoMay(const client::Attr& attr, uint32_t access) {
-  constexpr uint32_t kMember = 65533;  // stands for the members of a group, and is not the id of a squashed root
+  constexpr uint32_t kMember = 65533;  // an arbitrary id for a group member; not 65534, which root may be mapped to
   if (attr.uid != 0) return client::Cred{.uid = attr.uid, .gid = attr.gid};
   std::vector<client::Cred> users = {{.uid = kMember, .gid = attr.gid}};
   for (const AclEntry& entry : ParseAcl(client::AclOf(attr, kAccessAcl).value_or(""))) {
@@ -169,7 +170,7 @@ std::string ReadProc(uint32_t pid, const char* file) {
 
 std::string ReadProcStatus(uint32_t pid) { return ReadProc(pid, "status"); }
 
-// A line has the addresses, the permissions, the offset, the device and the inode (proc_pid_maps(5)).
+// Each line of `maps` has the address range, permissions, offset, device and inode of a mapping (proc_pid_maps(5)).
 SharedMapping SharedMappingIn(std::string_view maps, const std::string& device, uint64_t inode) {
   unsigned major = 0, minor = 0;
   const char* const end = device.data() + device.size();
@@ -205,7 +206,8 @@ std::optional<uint64_t> RunTime(uint32_t thread) {
 
 std::string ReadSystemCall(uint32_t thread) {
   std::string text = ReadProc(thread, "syscall");
-  // Its request may have come here before it has gone to sleep, for which it may need this processor.
+  // The thread's FUSE request may arrive before the thread has gone to sleep. So retry, and sleep in between, since it
+  // may need this processor to get there.
   for (int tries = 0; text.starts_with("running") && tries < 100; ++tries) {
     std::this_thread::sleep_for(std::chrono::microseconds(20 * tries));
     text = ReadProc(thread, "syscall");
@@ -261,7 +263,7 @@ CredPtr CredCache::Renew(const client::Cred& refused, Clock::time_point now) {
   if (refused.uid == 0 || refused.process == 0) return nullptr;
   client::Cred cred = read_(refused.uid, refused.gid, refused.process);
   const client::Privileges& now_has = PrivilegesOf(cred);
-  // What is unseen now is another process that has got the number.
+  // If the process now has a different uid (`unseen`), its pid has been reused by another process, so ignore it.
   if (now_has.unseen || (cred.groups == refused.groups && now_has == PrivilegesOf(refused))) return nullptr;
   return Keep(refused.process, std::move(cred), now);
 }

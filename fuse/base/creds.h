@@ -1,4 +1,4 @@
-// On whose behalf the kernel asks: user, groups and capabilities of a process.
+// Reads from /proc what FUSE does not tell about a calling process, such as its groups and capabilities.
 #pragma once
 
 #include <chrono>
@@ -16,10 +16,10 @@ namespace shoal::fuse {
 
 using CredPtr = std::shared_ptr<const client::Cred>;
 
-// The credentials of the processes that use a mount. FUSE tells uid, gid and pid; the rest has to be read from /proc
-// (22 us). That is done at most once per process and second, and again when something is refused; for each request of a
-// process that may have capabilities, as it can take them into effect and back at any moment. Owner: MountFs. On the
-// mount's loop. No errors.
+// Caches the credentials of the processes that use a mount. FUSE supplies only uid, gid and pid, so groups and
+// capabilities are read from /proc (22 us). They are cached for a second, and read again if a request is denied. For a
+// process that may have capabilities they are read for each request, since it can enable or disable them at any moment.
+// Owner: MountFs; runs on the mount's event loop.
 class CredCache {
  public:
   using Clock = std::chrono::steady_clock;
@@ -30,10 +30,11 @@ class CredCache {
   CredCache();
   explicit CredCache(Read read);  // for tests
 
-  // Root needs no groups, and its permissions are not looked at: no look into /proc.
+  // Returns the credentials of the caller `pid`. For root, /proc is not read, since root needs no groups or
+  // capabilities.
   CredPtr Get(uint32_t uid, uint32_t gid, uint32_t pid, Clock::time_point now);
-  // Those of the same process as it is now: it may have changed its groups, or run another program, since they were
-  // read. Null: there is no difference.
+  // Reads the credentials of a process again after its request was denied, since it may have changed its groups or run
+  // another program. Returns null if they have not changed or can't be read.
   CredPtr Renew(const client::Cred& refused, Clock::time_point now);
   size_t size() const { return entries_.size(); }
 
@@ -50,44 +51,52 @@ class CredCache {
   std::unordered_map<uint32_t, Entry> entries_;  // by pid
 };
 
-// What the kernel knows of the process `pid` (or thread, as FUSE tells it), for which it asks as `uid`. One that is
-// gone has no groups.
+// Reads the groups and capabilities of the process or thread `pid`, for which the kernel has sent a request as `uid`
+// and `gid`. A process that is gone gets no groups.
 client::Cred ReadCred(uint32_t uid, uint32_t gid, uint32_t pid);
-// The same for a process that has not asked. Nothing: it is gone.
+// Reads the uid, gid and groups of process `pid` from /proc. Returns nullopt if the process is gone.
 std::optional<client::Cred> ReadCredOf(uint32_t pid);
-// As whom the mount tries, in this order, to do its own work on an inode that `user` holds: as that user, as the
-// inode's owner, and as root. The user may have lost some rights since, and a key may give root none.
+// Returns the credentials that the mount tries, in order, when it accesses an inode on behalf of `user`: that user, the
+// inode's owner, and root. Several are needed because the user may have lost some rights, and the client's key may give
+// root none.
 std::vector<client::Cred> StandInsFor(const client::Cred& user, uint32_t owner, uint32_t group);
-// Somebody other than root who has this access to the inode, by its mode or its ACL. Nothing: nobody is known to.
+// Returns a user other than root who should have the given access to the inode: its owner, or if that is root, a user
+// whom the mode or ACL admits. Returns nullopt if none is found.
 std::optional<client::Cred> AnyUserWhoMay(const client::Attr& attr, uint32_t access);
-// What the line "Groups:" of a /proc/PID/status says.
+// Returns the group ids on the "Groups:" line of the /proc/PID/status text `status`.
 std::vector<uint32_t> ParseGroups(std::string_view status);
-// The ids outside that a /proc/PID/uid_map or gid_map names: the first of each range, and how many.
+// Parses the text of /proc/PID/uid_map or gid_map. Returns two numbers for each range: its first id outside the
+// namespace, and its length.
 std::vector<uint32_t> ParseMap(const std::string& map);
-// Whether that file says that SIGKILL is pending (so does any fatal signal that is on its way).
+// Returns whether the /proc/PID/status text `status` shows a pending SIGKILL. The kernel shows that for other fatal
+// signals too.
 bool ParseKillPending(std::string_view status);
-// /proc/PID/FILE ("" when the process is gone); also takes the id of a thread.
+// Returns the contents of /proc/`pid`/`file`, or "" if it can't be read, as when the process is gone. `pid` may be a
+// thread id.
 std::string ReadProc(uint32_t pid, const char* file);
 std::string ReadProcStatus(uint32_t pid);
 enum class SharedMapping { kNone, kReadOnly, kWritable };
-// The most that a /proc/PID/maps shows of shared mappings of this file. `device`: "MAJOR:MINOR", in decimal.
+// Returns the most permissive shared mapping of the file `inode` that the /proc/PID/maps text `maps` lists. `device` is
+// "MAJOR:MINOR", in decimal.
 SharedMapping SharedMappingIn(std::string_view maps, const std::string& device, uint64_t inode);
-// The same for a process or thread. Gives kWritable where we can't know: its id is 0, or it is another user's. May wait
-// for the answers of any mount.
+// Returns the most permissive shared mapping that a process or thread has of the file `inode`. Returns kWritable if
+// that can't be known, because its id is 0 or it is another user's. May block until a mount, even this one, has
+// answered a request.
 SharedMapping SharedMappingOf(uint32_t thread, const std::string& device, uint64_t inode);
-// How many nanoseconds the thread has had a processor, if it wants one now; 0: the kernel doesn't count. Nothing: it
-// waits for something else, is gone, or can't be seen.
+// Returns the CPU time in nanoseconds of a thread that is running or runnable, or 0 if the kernel doesn't count it.
+// Returns nullopt if the thread is sleeping, gone or not visible.
 std::optional<uint64_t> RunTime(uint32_t thread);
-// The system call that this thread waits in, with its arguments, as /proc prints it. Empty where we can't know.
+// Returns the system call in which the thread is blocked, with its arguments, as /proc/PID/syscall shows it. Returns ""
+// if that can't be read.
 std::string ReadSystemCall(uint32_t thread);
-// Whether this thread waits in rename(2) or one of its kin. Also true where we can't know: it is another user's, or
-// lives in another pid namespace.
+// Returns whether the thread is blocked in rename(2), renameat(2) or renameat2(2). Also returns true if that can't be
+// known, as for another user's thread or one in another pid namespace.
 bool MayBeRenaming(uint32_t thread);
-// Whether it waits in ftruncate(2). False where we can't know.
+// Returns whether the thread is blocked in ftruncate(2). Returns false if that can't be known.
 bool IsTruncating(uint32_t thread);
-// The same for stat(2) and its kin.
+// Returns whether the thread is known to be blocked in fstat(2), fstatat(2) or statx(2).
 bool IsInStat(uint32_t thread);
-// The same for link(2) and linkat(2).
+// Returns whether the thread is known to be blocked in link(2) or linkat(2).
 bool IsLinking(uint32_t thread);
 
 }  // namespace shoal::fuse

@@ -15,8 +15,8 @@
 namespace shoal::fuse {
 namespace {
 
-// Words of mount(8) and fstab(5) that are for others, or change nothing here: times of reads are as with relatime,
-// names have no versions that the kernel keeps.
+// Options of mount(8) and fstab(5) that are accepted and ignored. They are meant for other programs, or have no effect
+// here: access times follow the relatime rule regardless, and the kernel keeps no inode versions for this file system.
 constexpr std::string_view kPassedOver[] = {
     "defaults", "auto",       "noauto",   "user",       "nouser", "users", "group",     "owner",        "nofail",
     "fail",     "_netdev",    "atime",    "nodiratime", "silent", "loud",  "diratime",  "norelatime",   "strictatime",
@@ -32,7 +32,7 @@ constexpr std::string_view kKnown[] = {
     "lazytime", "sharecache", "nosharecache", "threads", "cache_root_acl", "stable_inodes", "cache", "cache_size"};
 // clang-format on
 
-// What is wrong with an unknown option, and what may have been meant.
+// Returns the error text for the unknown option `word`, suggesting a similar known option if there is one.
 std::string Unknown(std::string_view word) {
   auto near = Nearest(word, std::vector<std::string>(std::begin(kKnown), std::end(kKnown)));
   return near ? "is unknown; did you mean '" + *near + "'?" : "is unknown";
@@ -58,7 +58,7 @@ bool IsPassedOver(std::string_view word) {
   return std::ranges::find(kPassedOver, word) != std::end(kPassedOver);
 }
 
-// Options without a value. False: not one of them.
+// Applies an option that takes no value. Returns false if `name` is not such an option.
 bool ApplyFlag(std::string_view name, MountOptions& options) {
   if (name == "ro") options.read_only = true;
   else if (name == "rw") options.read_only = false;
@@ -118,7 +118,7 @@ Status ApplyValue(std::string_view option, std::string_view name, std::string_vi
       return BadOption(option, "needs a size of at least 16M, such as 800G");
     options.cache_size = *size;
   } else if (name == "config") {
-    // The command has already made it --config, since it reads that file before these options.
+    // Nothing to do: the command has turned this into --config, since it must read that file before these options.
   } else if (name == "fsname") {
     options.fsname = std::string(value);
   } else if (name == "key") {
@@ -181,7 +181,7 @@ Result<Duration> ParseMountDuration(std::string_view text) {
 Result<MountSource> ParseMountSource(std::string_view text) {
   MountSource source;
   if (text.empty() || text == "none") return source;
-  // As on the command line: shoal:/a/b, shoal://HOST[:PORT]/a/b.
+  // Also accept the forms that the `shoal` command takes: shoal:/a/b and shoal://HOST[:PORT]/a/b.
   const bool url = text.starts_with("shoal://");
   if (text.starts_with("shoal:")) text.remove_prefix(url ? 8 : 6);
   size_t slash = text.find('/');
@@ -230,7 +230,8 @@ Status ParseMountOptions(std::string_view text, MountOptions& options) {
   return {};
 }
 
-// Words of -o and a few more, each ended by NUL. The kernel keeps the mount's flags.
+// The encoding is a list of NUL-terminated words: those of -o, and a few more. Flags that only the kernel needs, such
+// as suid and noexec, are left out.
 std::string EncodeOptions(const MountOptions& options) {
   std::string text;
   const auto flag = [&text](std::string_view name, bool set) {
@@ -293,7 +294,7 @@ std::string DefaultMountLog(const std::string& mountpoint, bool root) {
   const char* state = std::getenv("XDG_STATE_HOME");
   const char* home = std::getenv("HOME");
   if (state && *state) return std::string(state) + "/shoal/" + name;
-  passwd entry{}, *user = nullptr;  // umount(8) gives its helper no HOME
+  passwd entry{}, *user = nullptr;  // fall back on the password database: umount(8) gives its helper no HOME
   std::array<char, 4096> memory{};
   if (!home && getpwuid_r(geteuid(), &entry, memory.data(), memory.size(), &user) == 0 && user) home = user->pw_dir;
   if (home && *home) return std::string(home) + "/.local/state/shoal/" + name;

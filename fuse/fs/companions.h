@@ -14,13 +14,13 @@ struct FileHandle;
 
 // A database locks bytes of one file, and keeps its log in the same directory, without locking the log. If the database
 // loses its locks, as when the mount's session expires, it must not change or remove that log. So while a process has a
-// byte-range lock on a file, each handle that it opens in the same directory with O_RDWR and without O_APPEND becomes a
-// "companion", which is unusable once the lock is lost (client/session/lock_users.h). After such a loss, the process
-// can't remove names in that directory either.
+// byte-range lock on a file, each handle that it opens on another file in that directory with O_RDWR and without
+// O_APPEND becomes a "companion", which is unusable once the lock is lost (client/session/lock_users.h). After such a
+// loss, the process can't unlink files in that directory either.
 //
 // An exclusive lock on a whole file creates no companions and guards no removals, since it often only keeps a second
 // instance of a program from starting. But after losing either kind of lock, the process can't replace a file in that
-// directory, or lock a log there.
+// directory, or take an exclusive fcntl(2) lock on a log there.
 //
 // Owned by MountFs, and used on the mount's event loop.
 class Companions {
@@ -34,7 +34,8 @@ class Companions {
 
   explicit Companions(client::Engine& engine) : engine_(engine) {}
 
-  // Records that the process range.pid has acquired the lock `range` through `handle`.
+  // Records that the process range.pid has acquired the lock `range` through `handle`. Ignores a shared lock on the
+  // whole file.
   void Locked(FileHandle& handle, const client::LockRange& range);
   void Closed(FileHandle& handle);
   // Marks the newly opened `handle` as a companion, which becomes unusable if its process loses its byte-range locks.

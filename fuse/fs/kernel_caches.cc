@@ -16,7 +16,7 @@ constexpr Duration kAskAgain = 1ms;
 // For this long after a copy_file_range, assume that the same thread opens further files only to copy them.
 constexpr Duration kCopiesOn = 1s;
 // How long DropInode keeps retrying an invalidation while the thread that looked the inode up has not yet run to create
-// it in the kernel. No runnable thread waits this long for a CPU.
+// it in the kernel. A runnable thread is assumed to get a CPU within this time.
 constexpr Duration kGivenUp = 10s;
 
 // A shorter limit on retrying an invalidation, for an inode whose lookup count may be too high after a crash of the

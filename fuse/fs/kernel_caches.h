@@ -1,4 +1,4 @@
-// KernelCaches: makes the kernel forget what it has cached of this mount.
+// KernelCaches: invalidates the attributes, names and pages that the kernel has cached for this mount.
 #pragma once
 
 #include <cstdint>
@@ -22,51 +22,56 @@ namespace shoal::fuse {
 
 class MountFs;
 
-// The kernel caches attributes, names and pages as long as this client holds a lease; when one is recalled,
-// notifications on /dev/fuse drop them.
+// Invalidates the kernel's caches. The kernel may cache an inode's attributes, names and pages while this client holds
+// a lease on it. When the lease is recalled, this class invalidates them with notifications on /dev/fuse.
 //
-// Names expire: the kernel asks for them again, and keeps those that are still true. It must not drop one that is in
-// use: an open file would be called "(deleted)", and an overlay on top of this mount would get ESTALE for ever. Expiry
-// waits for the lock of the directory, which a creation holds that may itself wait for another mount, and some kernels
-// can't expire names at all (KernelTraits). So names get short timeouts, which a recall can wait out.
+// Names (dentries) are only expired: the kernel looks them up again, and keeps those that are still right. Dropping one
+// that is in use would show an open file as "(deleted)", and give an overlay on this mount ESTALE for ever. Expiry
+// needs the directory's lock, which a create may hold while it waits for another mount, and some kernels can't expire
+// names at all (KernelTraits). So names get short timeouts, which a recall can wait out.
 //
-// Owner: MountFs; on the loop. No errors: what the kernel does not know it has not cached.
+// Owner: MountFs; runs on the mount's event loop. No errors: an inode that the kernel doesn't know has nothing cached.
 class KernelCaches : public client::Caches {
  public:
   explicit KernelCaches(MountFs& fs);
-  // The kernel and the mount have agreed.
+  // Enables notifications on the /dev/fuse descriptor `fd`. Call it once the FUSE_INIT handshake is complete.
   void Start(int fd, KernelTraits kernel);
   KernelTraits kernel() const { return kernel_; }
-  Duration longest_name() const { return longest_name_; }  // no name is cached for longer
+  Duration longest_name() const { return longest_name_; }  // the mount options' limit on a name's cache timeout
   void Inherit();
-  // Tries expiry in a directory of the mount, given by its path. Until that has worked, names are waited out.
-  // False: it could not be tried there.
+  // Tests whether the kernel can expire cached names, using the directory of this mount at the path `directory`. Until
+  // a test has succeeded, lease recalls wait for the names' timeouts. Returns false if the test could not be run there.
   Task<bool> ProbeExpiry(std::string directory, bool is_kernel_root);
-  // A notification waits in the kernel, or for requests that the mount has yet to read.
+  // Returns whether an invalidation is waiting in the kernel, or for requests that the mount has not read yet.
   bool WaitsForKernel() const;
-  // A request is about to fail that a crashed worker may have done: the kernel is made to forget what that would have
-  // changed. It can do so only after the answer, so its next question for attributes waits for SettleDoubts.
+  // These invalidate a name, or a file's attributes and pages, which a crashed worker process may have changed. Call
+  // them before failing a request that the worker left unanswered. The kernel can finish the invalidation only after
+  // that answer, so the next GETATTR waits for it in SettleDoubts.
   void DoubtName(uint64_t directory, const std::string& name);
   void DoubtContent(uint64_t node);
   bool HasDoubts() const { return !doubts_.empty(); }
   Task<void> SettleDoubts();
-  // And its ACLs, also one for which the kernel is waiting. False: the kernel was told of the inode and does not know
-  // it yet, so there was nothing to drop.
+  // Invalidates the inode's cached attributes and ACLs, including an ACL for which the kernel is now waiting. Returns
+  // false if the kernel has been sent the inode but has not created it yet, so that the invalidation had no effect.
   bool DropAttributes(InodeId inode);
-  // For how long the kernel may cache a name of which `thread` is about to be told, perhaps in a listing; 0: not at
-  // all. It is taken back with the directory's lease.
+  // Returns for how long the kernel may cache `name`, or 0 for not at all, and records the name so that it is expired
+  // when the directory's lease ends. Call it before answering `thread`. `listed` says that the answer is a directory
+  // listing.
   Duration MayCache(InodeId directory, const std::string& name, uint32_t thread, bool listed);
-  // It asks for something else, so it has taken its last answer in.
+  // Records that `thread` has sent a new request, which proves that it has processed its previous answer.
   void Heard(uint32_t thread) {
     asker_ = thread;
     answered_.Heard(thread);
   }
-  // The kernel forgets the name when `thread`, which has removed it, is told so and runs.
+  // Records that `thread` has removed `name`. The kernel forgets the name only when that thread has got the answer and
+  // runs, so a lease recall waits for the thread.
   void Removed(InodeId directory, const std::string& name, uint32_t thread);
-  // The same for a rename. Whether the kernel takes a cached name along.
+  // Records that `thread` has renamed a name. Returns whether the kernel may have it cached, and so moves it to the new
+  // place.
   bool Moved(InodeId from, const std::string& name, InodeId to, const std::string& new_name, bool exchange,
              uint32_t thread);
-  // What the kernel caches there now expires before the lease is given up.
+  // Returns whether the directory's names are being expired. Names that the kernel caches there now are also expired
+  // before the lease is given up.
   bool IsExpiring(InodeId directory) const { return expiring_.contains(directory); }
 
   Task<void> BeforeRecall(InodeId inode) override;
@@ -78,20 +83,22 @@ class KernelCaches : public client::Caches {
   Task<void> AwaitReleases(InodeId file) override;
   void Exposed(const client::Attr& last) override;
   void UseInvalidations(client::PendingInvalidations& outdated) override { invalidations_ = &outdated; }
-  // The kernel may have pages of the file from under a lease that was lost. Then DropOutdated comes before an answer
-  // after which a program expects to read what is true.
+  // Returns whether the kernel may still have pages of the file from under a lease that was lost. If so, call
+  // DropOutdated before an answer after which a program expects to read current data.
   bool IsOutdated(InodeId file) const;
   Task<void> DropOutdated(InodeId file);
-  // The same for a lock on the file, which may guard any other file or name as well.
+  // Waits until the kernel's caches from under all lost leases are invalidated, or if that stalls, at least those of
+  // `file`. Call it before granting a lock on `file`, since a lock may guard any other file or name too.
   Task<void> DropAllOutdated(InodeId file);
 
-  // A guess, for prefetching only: whether the thread that asked last would get the file's bytes from the page cache.
+  // Guesses whether the thread that sent the last request would read the file from the page cache. For prefetching
+  // only.
   bool HasPages(InodeId file) const override;
-  // `thread` has written the file with copy_file_range, which neither uses pages nor leaves any.
+  // Records that `thread` has written the file with copy_file_range, which neither uses nor fills the page cache.
   void Copied(KernelFile& file, uint32_t thread);
-  // `thread` is about to get the last page, with zeros behind the end. It looks at the size only when it runs, and
-  // would read them if that has grown by then. Or it gets a size, which it sets only when it runs. So a drop waits for
-  // it.
+  // Makes invalidations of `file` wait until `thread` has run. Call it before answering the thread with the file's size
+  // or its last page. The thread applies a size only when it runs. It also checks the size only then, so if the size
+  // has grown meanwhile, it would read the last page's zero padding as data.
   void GivesEnd(InodeId file, uint32_t thread) {
     if (thread != 0) answered_.AddPage(thread, file);
   }
@@ -99,29 +106,32 @@ class KernelCaches : public client::Caches {
     return answered_.Await(file, std::chrono::steady_clock::now(), blocked);
   }
   bool HasGivenEnd(InodeId file) const { return answered_.AnyIn(file); }
-  // `thread` is about to get attributes by which the kernel may check its permissions. If a drop came before the thread
-  // has run, the kernel would discard them, and go by the old ones. No probe can set those of a directory, so its drop
-  // waits for the thread.
+  // Makes invalidations of a directory wait until `thread` has run. Call it before answering the thread with attributes
+  // by which the kernel may check permissions. After an earlier invalidation, the kernel would discard them and use the
+  // old permissions. For regular files, KernelFiles sets the permissions before the answer instead.
   void GivesPermissions(const client::Attr& attr, uint32_t thread);
   Notifier& notifier() { return notifier_; }
 
   // Returns when the names that the kernel has cached in the directory until now have timed out.
   Task<void> OutwaitNames(InodeId directory);
-  // Runs what may wait for answers of the loop, and waits for it.
+  // Runs `work` on another thread, and waits for it. Use it for calls that may block until this mount answers a
+  // request.
   Task<void> OnThread(std::function<void()> work) { return notifier_.Await(notifier_.Run(std::move(work))); }
 
-  // `thread` has asked for the name and is about to be told that it is this directory. Does the steps that
-  // DirectoryMoves asks for, after which the directory may have a new number.
+  // Prepares the kernel for a lookup by `thread` that finds `directory` at `name` in `parent`, in case another mount
+  // has moved it there (DirectoryMoves). The directory may have a new node id afterwards.
   Task<void> Place(InodeId directory, uint64_t parent, std::string name, uint32_t thread);
   DirectoryMoves& moves() { return moves_; }
   void Forgotten(uint64_t node) {
     if (moves_.Forgotten(node)) notifier_.changed().WakeAll();
   }
-  // By whatever number.
+  // Forgets the names cached in `inode`. Call it once the kernel has forgotten the inode under all its node ids.
   void Forgotten(InodeId inode) { cached_.Forget(inode); }
 
  private:
-  static constexpr Duration kNamesLocked = 50ms;  // so long no creation takes that waits for nobody here
+  // How long to wait for an expiry of names before assuming that it is blocked on the directory's lock. A create holds
+  // that lock for less time, unless it is itself waiting for another mount.
+  static constexpr Duration kNamesLocked = 50ms;
 
   Task<void> ExpireNames(InodeId directory);
   Task<void> Expire(InodeId directory, std::vector<std::string> names);
@@ -130,27 +140,27 @@ class KernelCaches : public client::Caches {
   Task<void> ExpireInherited();
   Task<DirectoryMoves::Step> PlanMove(uint64_t directory, uint64_t parent, std::string name, uint32_t thread);
   NotificationPtr BeginProbe(uint64_t directory);
-  // Drops the attributes, and the pages from this offset on.
+  // Invalidates the inode's attributes and, if `pages_from` is given, its pages from that offset on.
   Task<void> DropInode(InodeId inode, std::optional<uint64_t> pages_from);
   Task<void> ExpireName(InodeId directory, std::string name);
-  Task<void> WaitFor(Duration limit);  // or for any change
+  Task<void> WaitFor(Duration limit);  // waits for `limit`, or until the notifier reports a change
 
   MountFs& fs_;
   client::PendingInvalidations* invalidations_ = nullptr;
-  bool names_ = false;  // the options let it cache some
+  bool names_ = false;  // the mount options allow the kernel to cache names
   bool expiry_works_ = false;
   Duration longest_name_{};
-  SteadyTime inherited_until_{};  // a predecessor may have lent names until then
+  SteadyTime inherited_until_{};  // names that the mount's previous process let the kernel cache may last until then
   KernelTraits kernel_;
-  uint32_t asker_ = 0, copier_ = 0;  // the threads of the last request, and of the last copy
+  uint32_t asker_ = 0, copier_ = 0;  // the threads that sent the last request and the last copy_file_range
   SteadyTime copied_at_{};
   CachedNames cached_;
-  std::unordered_set<InodeId> expiring_;  // directories
+  std::unordered_set<InodeId> expiring_;  // directories whose names are being expired
   AnsweredThreads answered_;
   DirectoryMoves moves_;
   Notifications doubts_;
   bool doubted_links_ = false;
-  Notifier notifier_;  // last, so that its threads end first
+  Notifier notifier_;  // the last member, so that its threads end before the others are destroyed
 };
 
 }  // namespace shoal::fuse

@@ -10,7 +10,7 @@ namespace {
 
 // If invalidating a page takes longer than this, assume that a blocked write(2) has the page locked.
 constexpr Duration kPageLocked = 5ms;
-// Invalidating pages that are unlocked, or only briefly locked, takes no longer than this.
+// Invalidating pages that are unlocked, or only briefly locked, is assumed to take no longer than this.
 constexpr Duration kPageUnlocked = 1s;
 constexpr Duration kLookAtDrops = 1ms;
 constexpr Duration kQueueDrains = 10s;
@@ -37,8 +37,8 @@ KernelPages::KernelPages(MountFs& fs) : fs_(fs), written_back_(fs.loop()) {}
 // data, so it is enough to drop all other pages. (If the page had been read before, it is not locked, and is dropped at
 // once.)
 //
-// No invalidation is sent while an earlier one of the same pages is blocked. Each occupies a thread of the Notifier, so
-// a busy writer would otherwise tie up all of them.
+// A blocked invalidation of one page or of the whole file is not sent again, except during a truncation. Each occupies
+// a thread of the Notifier, so a busy writer would otherwise tie up all of them.
 Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
   const int64_t first = static_cast<int64_t>(from) / kPage;
   const InodeId inode = file.inode;
@@ -75,9 +75,9 @@ Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
   co_return std::ranges::all_of(calls, &Notification::known) || !fs_.nodes().IsTold(fs_.NodeOf(inode));
 }
 
-// Waits for the invalidation without a timeout, which can't deadlock. A write(2) that is waiting for this call has no
-// pages locked, and no other write(2) has any, because the kernel serializes writes to a file. Reads and write-backs
-// may lock pages, but the event loop answers those meanwhile.
+// Waits for the invalidation without a timeout. That is safe even if a direct write(2) is waiting for this call: it has
+// no pages locked, and then no other write(2) has any, because the kernel serializes writes to a file. Reads and
+// write-backs may lock pages, but the event loop answers those meanwhile.
 Task<void> KernelPages::DropRange(KernelFile& file, Extent range) {
   if (range.length() == 0) co_return;  // to the kernel, length 0 would mean "to the end of the file"
   Notifier& notifier = fs_.caches().notifier();

@@ -22,9 +22,10 @@ class KernelPages {
  public:
   explicit KernelPages(MountFs& fs);
 
-  // Invalidates the file's cached pages and attributes when its lease is recalled, and waits until the kernel's dirty
-  // pages have been written to the mount. Pages that end at or before the offset `from` stay cached. Returns false if
-  // the kernel has not yet processed the lookup that creates its inode; the caller must then try again.
+  // Invalidates the file's cached pages and attributes, as when its lease is recalled. Unless the file is being
+  // truncated, waits until the kernel's dirty pages have been written to the mount. Pages that end at or before the
+  // offset `from` stay cached. Returns false if the kernel has not yet processed the lookup that creates its inode; the
+  // caller must then try again.
   Task<bool> DropAll(KernelFile& file, uint64_t from = 0);
   // Drops the cached pages of `range`. Requires that no write(2) has any of them locked.
   Task<void> DropRange(KernelFile& file, Extent range);

@@ -22,8 +22,8 @@ class MountFs;
 //
 // A "probe" lowers the size or sets the permissions, which no notification can do. A thread of the mount looks up a
 // secret name under one of the mount points, and the mount answers with the file's inode and attributes. This is
-// repeated until statx(2) shows that the kernel has accepted them. If no mount point can be reached, the kernel gets
-// the attributes only from ordinary answers.
+// repeated, within limits, until statx(2) shows that the kernel has accepted them. If no mount point can be reached,
+// the kernel gets the attributes only from ordinary answers.
 //
 // The thread that makes either attempt may block on a locked page, but only after it has set the size. So callers stop
 // waiting for the thread once it sleeps in the kernel.

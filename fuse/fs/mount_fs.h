@@ -1,4 +1,4 @@
-// MountFs: the file system as the kernel sees it; translates its requests to calls of the client's engine.
+// MountFs: the file system as the kernel sees it. Translates FUSE requests into calls of the client's engine.
 #pragma once
 
 #include <sys/stat.h>
@@ -46,74 +46,76 @@ namespace shoal::fuse {
 
 class Call;
 
-// A file the kernel has open: what stands behind fuse_file_info::fh. Owner: MountFs, from open to the kernel's release
-// and the end of the last request that uses it, whichever is later (a killed caller's requests outlive its release).
+// A file that the kernel has open, identified by fuse_file_info::fh. MountFs owns it from the open until the kernel has
+// released it and the last request that uses it has ended. A killed caller's requests can outlive the release.
 struct FileHandle {
-  uint64_t number = 0;  // fh: that of the request that opened it, so it is never used twice
+  uint64_t number = 0;  // fh: the unique id of the request that opened the file, so it is never reused
   Record record;
   client::HandlePtr handle;
   KernelFilePtr kernel;
-  int flags = 0;        // open(2)'s
-  bool direct = false;  // its reads and writes bypass the page cache
+  int flags = 0;        // the flags of open(2)
+  bool direct = false;  // reads and writes through this handle bypass the page cache
   bool released = false;
-  int users = 0;        // requests under way
-  uint64_t leases = 0;  // their clock at open (Engine::LeaseClock)
-  // Threads that wait for a write through it, unless they were killed meanwhile, and the one whose write failed last.
+  int users = 0;        // number of requests in progress that use this handle
+  uint64_t leases = 0;  // the value of Engine::LeaseClock when the file was opened
+  // `writing` lists the threads with a write in progress through this handle, including ones killed meanwhile.
+  // `failed_by` is the thread whose write failed last.
   std::vector<uint32_t> writing;
   std::optional<uint32_t> failed_by;
-  // Who took fcntl(2) locks through it and has not closed a descriptor since. At the end these are the locks of the
-  // open file itself (F_OFD_SETLK), which the kernel never gives back by itself.
+  // The lock owners that took fcntl(2) locks through this handle and have not closed a descriptor of it since. Those
+  // left at the release own open file description locks (F_OFD_SETLK), which the kernel never unlocks by itself.
   std::map<uint64_t, Record> lock_owners;
-  uint32_t used_by = 0;                      // the thread whose process the engine takes for its user (NoteUser)
-  uint64_t losses_seen = 0;                  // of stores into the file's mappings (LockedMappings)
-  std::optional<Companions::Locker> locker;  // who has last taken a lock through it
+  uint32_t used_by = 0;      // the thread last reported to the engine as this handle's user (NoteUser)
+  uint64_t losses_seen = 0;  // LockedMappings::LossesOf when last checked; a rise means lost mmap writes
+  std::optional<Companions::Locker> locker;  // the process that last took a lock through this handle, for Companions
 
   InodeId inode() const { return handle->inode(); }
 };
 
-// A directory the kernel has open. Owner: as of FileHandle.
+// A directory that the kernel has open. MountFs owns it until the kernel has released it and no request uses it.
 struct DirHandle {
   uint64_t number = 0;
   Record record;
-  client::HandlePtr handle;  // null: it was gone before
+  client::HandlePtr handle;  // null if the directory had already been removed when it was opened
   InodeId inode;
-  uint64_t node = 0;                           // the number it was opened by
-  std::shared_ptr<const FetchedPage> fetched;  // null: nothing
+  uint64_t node = 0;                           // the FUSE node id by which it was opened
+  std::shared_ptr<const FetchedPage> fetched;  // the last fetched page of its listing, or null
   bool released = false;
   int users = 0;
 };
 
-// The request as it came from the kernel, beside what libfuse makes of it. Owner: MountFs. On the loop.
+// Holds the raw FUSE request being dispatched, and the results of the INIT handshake, for details that libfuse does not
+// pass on. Owner: MountFs; used on the mount's event loop.
 struct Wire {
   Buffer buffer;              // the request being dispatched lies at its start
-  size_t size = 0;            // of it
-  uint64_t unique = 0;        // its number
-  bool resent = false;        // an earlier worker has read it, and may have done it
-  std::string init;           // the INIT request
-  uint64_t init_unique = 0;   // of the INIT request until it is answered
-  uint64_t init_flags = 0;    // what the kernel offered there
-  uint32_t kernel_minor = 0;  // its protocol
-  uint64_t answer_flags = 0;  // what was agreed
+  size_t size = 0;            // the request's size in bytes
+  uint64_t unique = 0;        // the request's unique id
+  bool resent = false;        // an earlier worker process has read the request, and may have executed it
+  std::string init;           // the bytes of the INIT request
+  uint64_t init_unique = 0;   // the INIT request's unique id until it is answered; then 0
+  uint64_t init_flags = 0;    // the flags that the kernel offered in INIT
+  uint32_t kernel_minor = 0;  // the minor version of the kernel's FUSE protocol
+  uint64_t answer_flags = 0;  // the flags in the answer to INIT
   bool ready = false;         // INIT was answered
-  // The request is one that libfuse 3.14 does not know, and is given to it as the one that is like it.
-  bool tmpfile = false;  // CREATE
-  bool statx = false;    // GETATTR
+  // libfuse 3.14 knows neither TMPFILE nor STATX, so these requests are passed to it as similar ones that it knows.
+  bool tmpfile = false;  // this CREATE is really a TMPFILE
+  bool statx = false;    // this GETATTR is really a STATX
 
   uint32_t opcode() const;
-  // Whether the kernel asks that the set-id bits be cleared (HANDLE_KILLPRIV_V2; libfuse 3.14 doesn't tell).
+  // Returns whether the request asks to clear the set-id bits (HANDLE_KILLPRIV_V2). libfuse 3.14 doesn't pass that on.
   bool KillSuidSgid() const;
 };
 
-// The state of one mount and its request handlers (fuse/ops/). Owner: the mount's main function; outlives the FUSE
-// session. Everything is called on the engine's loop, handlers by libfuse from FuseSession's poller. Errors go to the
-// kernel as errno; those that mean trouble in the cluster are logged.
+// The state of one mount, used by its request handlers (fuse/ops/). Owner: MountProcess; outlives the FUSE session. All
+// calls are made on the engine's event loop, where FuseSession has libfuse call the handlers. Errors go to the kernel
+// as errno values, and those that indicate trouble in the cluster are also logged.
 class MountFs {
  public:
   MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const MountOptions& options, Metrics& metrics);
   MountFs(const MountFs&) = delete;
   MountFs& operator=(const MountFs&) = delete;
 
-  // The table for libfuse; the session's user data is the MountFs.
+  // Returns the table of request handlers for libfuse. They expect the session's user data to be the MountFs.
   static const fuse_lowlevel_ops& Operations();
 
   EventLoop& loop() { return loop_; }
@@ -143,41 +145,44 @@ class MountFs {
   Removed& removed() { return removed_; }
   WorkingDirs& working_dirs() { return working_dirs_; }
   SyncHook& sync_hook() { return sync_hook_; }
-  // "MAJOR:MINOR" of the file system. Set once, before anything is recalled.
+  // Returns the mount's device number as "MAJOR:MINOR". It is set once, while the mount starts.
   const std::string& device() const { return device_; }
   void SetDevice(std::string device) { device_ = std::move(device); }
-  char* scratch() { return scratch_.get(); }  // kScratch bytes, for one answer being put together
+  char* scratch() { return scratch_.get(); }  // kScratch bytes in which to assemble one answer
   static constexpr size_t kScratch = 1 << 20;
 
-  // Of what the kernel has mounted: the engine's, or that of the whole file system, of which mounts show parts.
+  // Sets the inode that the kernel sees as the root: the mounted directory, or the cluster's root if several mounts
+  // share this file system. `has_top` puts it below a dummy root directory, for the option cache_root_acl.
   void SetRoot(InodeId root, bool has_top) {
     root_ = root;
     root_node_ = has_top ? kTopNode : 1;
   }
   InodeId root() const { return root_; }
-  bool has_top() const { return root_node_ == kTopNode; }  // attach.h
+  bool has_top() const { return root_node_ == kTopNode; }  // whether there is a dummy root directory (attach.h)
   bool IsAboveTop(uint64_t node) const { return node == 1 && has_top(); }
-  // The kernel's number of an inode and back: that of the mount's root is fixed, whatever it is in the cluster.
+  // These convert between Shoal's inode ids and FUSE node ids. The mount's root has a fixed node id, whatever its inode
+  // id.
   uint64_t NodeOf(InodeId inode) const { return inode == root_ ? root_node_ : nodes_.NumberOf(inode); }
   std::vector<uint64_t> NodesOf(InodeId inode) const {
     return inode == root_ ? std::vector<uint64_t>{root_node_} : nodes_.NumbersOf(inode);
   }
   InodeId InodeOf(uint64_t node) const { return node == 1 || node == kTopNode ? root_ : nodes_.InodeOf(node); }
-  // What programs see as st_ino.
+  // Returns the inode number that programs see as st_ino.
   uint64_t ShownNumber(InodeId inode) const {
     if (!options().stable_inodes) return inode.value;
     const client::SnapshotInode origin = engine_.OriginOf(inode);
     return origin.snapshot == engine_.OriginOf(root_).snapshot ? origin.inode.value : inode.value;
   }
-  // With the kernel's number, it stands in the file handles of an NFS export.
+  // Returns the inode's generation number, which goes into the file handles of an NFS export together with its node id.
   uint64_t GenerationOf(InodeId inode) const;
-  // Neither a `.snapshots` nor below one.
+  // Returns whether the inode is outside snapshots: neither a `.snapshots` directory nor below one.
   bool IsLive(InodeId inode) const { return engine_.OriginOf(inode).snapshot == 0; }
-  // A bind mount or an O_PATH descriptor of it may have to outlive its names (PinnedFiles).
+  // Returns whether a bind mount or an O_PATH descriptor of this inode may need the mount to keep it usable after its
+  // last name is removed (PinnedFiles).
   bool MayBePinned(const client::Attr& attr) const {
     return (S_ISREG(attr.mode) || S_ISLNK(attr.mode)) && IsLive(attr.inode);
   }
-  // A regular file that is live.
+  // Returns whether the inode is a regular file that is not in a snapshot.
   bool IsChangeable(const client::Attr& attr) const { return S_ISREG(attr.mode) && IsLive(attr.inode); }
 
   CredPtr CredOf(uint32_t uid, uint32_t gid, uint32_t pid) {
@@ -188,58 +193,66 @@ class MountFs {
     return creds_.Get(uid, gid, pid, now);
   }
 
-  // With -o dirsync: returns when the names of `directory` are on the metaserver's disk. A failure is logged: the
-  // change itself was done.
+  // With -o dirsync, waits until the changes to `directory` are on the metaserver's disk. A failure is only logged,
+  // since the change itself was made.
   Task<void> SyncNames(const client::Cred& cred, InodeId directory);
 
-  // Takes up where the worker before has left off, and lets the engine proceed. After an error the process must exit.
+  // Restores the state that the mount's previous worker process left, and lets the engine proceed. If this fails, the
+  // process must exit.
   Status Inherit(client::Inheritance& inheritance);
 
   FileHandle* AddFile(uint64_t number, client::HandlePtr handle, int flags);
-  // Opens a file for the mount itself, so that it outlives its names. Acts as the first of `creds` that may.
-  // Errors: those of Engine::Open.
+  // Opens a file for the mount itself, so that it stays readable after its last name is removed. Uses the first of
+  // `creds` that has access. Errors: those of Engine::Open.
   Task<Result<FileHandle*>> KeepOpen(uint64_t number, InodeId inode, std::vector<client::Cred> creds);
   DirHandle* AddDir(uint64_t number, uint64_t node, client::HandlePtr handle);
-  // Null only for a RELEASE that an earlier worker has begun.
+  // These return the handle with this number, or null if there is none, as for a repeated RELEASE that an earlier
+  // worker process had begun.
   FileHandle* FindFile(uint64_t number);
   DirHandle* FindDir(uint64_t number);
-  // Of a request that comes again: the kernel has never heard of what it has opened.
+  // Closes any handle that the request with this unique id opened in an earlier worker process. Call it when the
+  // request is repeated: the kernel never got the first answer.
   void UndoOpen(uint64_t number);
   void AddLockOwner(FileHandle& file, uint64_t owner);
-  // Before the answer to RELEASE: a successor finishes that. `flock_owner`: whose lock goes with it, or 0.
+  // Marks the handle as released in shared memory, so that a successor finishes the release after a crash. Call it
+  // before answering RELEASE. `flock_owner` owns a flock(2) lock that must be released too, or is 0.
   void BeginRelease(FileHandle& file, uint64_t flock_owner);
-  void RemoveFile(FileHandle* file);  // the kernel has released it
+  void RemoveFile(FileHandle* file);  // closes the handle as soon as no request uses it
   void RemoveDir(DirHandle* dir);
-  const FileHandle* AnyHandle(InodeId inode) const;  // or null
-  // As whom the mount does its own work on an open file: its key may give root no rights.
+  const FileHandle* AnyHandle(InodeId inode) const;  // returns some open handle of the file, or null
+  // Returns the credentials of some opener of the file, or root's if it is not open. The mount uses them for its own
+  // work on the file, since the client's key may give root no rights.
   client::Cred OpenerOf(InodeId inode) const;
-  // The attributes with all that the engine has learnt of an open file since.
+  // Returns `attr`, updated with any newer attributes and uncommitted writes that the engine has for the file, if it is
+  // open.
   client::Attr Renewed(const client::Attr& attr) const;
   void Use(FileHandle* file) { ++file->users; }
   void Unuse(FileHandle* file);
   void Use(DirHandle* dir) { ++dir->users; }
   void Unuse(DirHandle* dir);
 
-  // Whether reading changes the time of the last access. The kernel doesn't tell through which mount a file is read.
+  // Sets whether reads update access times. One setting covers all mounts that share this file system, since the kernel
+  // doesn't tell through which of them a file is read.
   void KeepAtimes(bool keep) { keeps_atimes_ = keep; }
   bool keeps_atimes() const { return keeps_atimes_; }
   void NoteRead(FileHandle& file) {
     if (keeps_atimes_) engine_.atimes().NoteRead(*file.handle);
   }
 
-  // For Call: the books of requests.
+  // Bookkeeping of requests, for use by Call: metrics, interrupted requests and the logging of errors.
   void Finished(uint32_t opcode, Duration latency, int error);
   void AddInterrupted(Call* call);
   void RemoveInterrupted(Call* call) { interrupted_.erase(call); }
   void LogTrouble(uint32_t opcode, const Error& error);
 
-  // For Op: coroutines under way.
+  // These count the running request coroutines, for use by Op.
   void OpBegins() { ++ops_; }
   void OpEnds();
   bool IsQuiet() const { return ops_ == lock_waits_.parked(); }
-  // Gives back all handles the kernel will not release any more.
+  // Closes all remaining handles and stops background work. Call it after the unmount, when no more RELEASE requests
+  // will come.
   void ReleaseAll();
-  // Waits until no request is under way. The engine must be told to stop first if requests may be waiting for servers.
+  // Waits until no request is in progress. If requests may be waiting for servers, stop the engine first.
   Task<void> Drain();
 
  private:
@@ -279,7 +292,7 @@ class MountFs {
   LockWaits lock_waits_;
 
   std::unordered_map<uint64_t, FileHandle> files_;
-  std::unordered_map<InodeId, std::unordered_set<const FileHandle*>> handles_of_;  // the same by file
+  std::unordered_map<InodeId, std::unordered_set<const FileHandle*>> handles_of_;  // the entries of files_, by inode
   std::unordered_map<uint64_t, DirHandle> dirs_;
 
   size_t ops_ = 0;
@@ -294,7 +307,7 @@ class MountFs {
   uint64_t silent_troubles_ = 0;
 };
 
-// Keeps a handle for the length of a request. Owner: the request's coroutine.
+// Keeps a file or directory handle alive while a request uses it. Owner: the request's coroutine.
 template <typename H>
 class Using {
  public:

@@ -24,8 +24,8 @@ constexpr Duration kPinFollows = 10ms;
 // When more opens than this are pending, AwaitKept returns without waiting for its file to be opened. Otherwise its
 // callers could tie up all the tasks that invalidate cached pages after leases are lost.
 constexpr size_t kMaxAwaitedOpens = 16;
-// Least interval between the searches of /proc that check whether a bind mount or an O_PATH descriptor still refers to
-// each file that this class keeps open.
+// Least delay before the next search of /proc that is scheduled to check whether a bind mount or an O_PATH descriptor
+// still refers to each file that this class keeps open.
 constexpr Duration kRecheckEvery = 1s;
 
 SteadyTime Now() { return std::chrono::steady_clock::now(); }

@@ -38,9 +38,10 @@ class PinnedFiles {
   // Calls Refresh, but only if the kernel has recently used a file on which the mount has no lease. The mount would not
   // be told before such a file is removed. Call it before another mount may remove a name from a directory.
   Task<void> RefreshUnleased();
-  // Searches /proc for bind mounts and O_PATH descriptors, and if one refers to `file`, waits until the file has been
-  // opened. Call it as the last step after the file's lease was lost. Until it returns, the client claims that lease
-  // when it reconnects to a metaserver, so that nobody can remove the file before it is open.
+  // Searches /proc for bind mounts and O_PATH descriptors, if a search is due. If one refers to `file`, waits until the
+  // file has been opened, unless many opens are pending or they hang. Call it as the last step after the file's lease
+  // was lost. Until it returns, the client claims that lease when it reconnects to a metaserver, so that nobody can
+  // remove the file before it is open.
   Task<void> AwaitKept(InodeId file);
   // Schedules a search of all processes for bind mounts and O_PATH descriptors. Call it when the kernel has a file on
   // which the mount has no lease, because the mount would not be told before that file is removed.

@@ -41,7 +41,7 @@ class RacedNames {
   bool HasRetries() const;
   // Calls Engine::Lookup for the FUSE request with the id `unique`. If `thread` is retrying after ESTALE, briefly keeps
   // the found file open. Fails with kStale if `thread` may be in rename(2) and has just found the same file under
-  // another name, which means that another mount has renamed it.
+  // another name, although the file has only one link. Another mount has then renamed it.
   Task<Result<client::Attr>> Lookup(const client::Cred& cred, InodeId parent, const std::string& name, uint32_t thread,
                                     uint64_t unique);
   // Returns the saved target of a symbolic link that was just found by a system call's retry after ESTALE, or null if

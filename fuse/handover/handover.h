@@ -45,8 +45,9 @@ class Handover {
   // Restores the kernel's open files, and resumes the requests that the previous worker left unanswered.
   Status Resume(MountFs& fs, FuseSession& session);
 
-  // Finishes all requests, tells the supervisor process (keeper), and exits, so that another process can take the mount
-  // over. Returns only if that fails or `is_ending` returns true; this process then goes on serving.
+  // Finishes the running requests, except those that wait for a file lock, tells the supervisor process (keeper), and
+  // exits, so that another process can take the mount over. Returns only if that fails or `is_ending` returns true;
+  // this process then goes on serving.
   Task<void> Retire(MountFs& fs, FuseSession& session, const std::function<bool()>& is_ending);
 
  private:

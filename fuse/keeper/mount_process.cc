@@ -27,15 +27,17 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr Duration kTakeAwayTimeout = 30s;  // for the kernel to write out what was stored through mmap
-constexpr Duration kUsersTimeout = 1s;      // for users of a mount that was detached while it was busy
-// How long an unmount waits for a cluster that makes no progress: with writes that it lacks, and else.
+constexpr Duration kTakeAwayTimeout = 30s;  // how long an unmount waits for the kernel to write back mmap pages
+constexpr Duration kUsersTimeout = 1s;      // how long to go on serving the users of a busy mount after detaching it
+// How long an unmount waits for a cluster that makes no progress: while writes are still unsent, and while only a sync
+// remains.
 constexpr Duration kWriteOutTimeout = 60s, kLastSyncPatience = 10s;
-constexpr Duration kFirstMountTime = 2s;  // in which the command of a process that has just begun mounts
+// How long to wait for the first mount of another, just started mount process to appear, in order to copy that mount.
+constexpr Duration kFirstMountTime = 2s;
 constexpr Duration kNothingToWriteTimeout = 2s;
-constexpr Duration kParentCheck = 200ms;  // whether the command that started this still waits
-constexpr Duration kMountedCheck = 5ms;   // whether it has mounted what it was given
-constexpr Duration kLookAround = 10s;     // for mounts that have come or gone
+constexpr Duration kParentCheck = 200ms;  // interval for checking that the mount command is still waiting
+constexpr Duration kMountedCheck = 5ms;   // interval for polling whether a mount has been attached
+constexpr Duration kLookAround = 10s;     // interval for checking which mounts this process serves
 constexpr Duration kLookAtKey = 1s;
 constexpr size_t kMaxNamed = 3;
 
@@ -49,35 +51,38 @@ client::ClientOptions EngineOptions(const MountOptions& options) {
   engine.cache = options.cache;
   engine.cache_size = options.cache_size;
   engine.flush_on_close = options.flush_on_close;
-  // The kernel reads ahead by itself, but only root may tell it to do so by more than 128 KiB. It knows nothing
-  // of the next file.
+  // As root, leave sequential read-ahead to the kernel; only root can raise its limit of 128 KiB. The engine then still
+  // prefetches small files, which the kernel can't do.
   if (geteuid() == 0) engine.read_ahead = kSmallFileBytes;
   if (options.read_ahead_kib == 0) engine.read_ahead = 0;
   return engine;
 }
 
-// For the person at a terminal too, who may have sent the log elsewhere.
+// Logs a warning. If the mount runs in the foreground and logs to a file, also prints the warning on the terminal.
 void Say(const MountOptions& options, const std::string& line) {
   LogWarning("{}", line);
   if (options.foreground && !options.log_file.empty()) std::fprintf(stderr, "%s\n", line.c_str());
 }
 
-// While the command that mounts still waits.
+// Logs a warning, and makes sure that it also appears on standard error. Use it while the mount command is still
+// waiting.
 void SayAtStart(const MountOptions& options, const std::string& line) {
   if (line.empty()) return;
   LogWarning("{}", line);
   if (!options.foreground || !options.log_file.empty()) std::fprintf(stderr, "%s\n", line.c_str());
 }
 
-// Before the mount is made, as it may cover the notes.
+// Warns of writes that earlier mounts of `cluster` have lost. Call it before mounting, since the mount may hide the
+// directory with their notes.
 void SayLosses(const MountOptions& options, const std::string& cluster) {
   if (options.warned) return;
   for (const std::string& note : ReadLossNotes(cluster)) SayAtStart(options, "Warning: " + note);
 }
 
-// Writes back what was stored through shared mappings. The kernel lets no signal end a request that this process has
-// begun to answer: if the process is killed meanwhile, the asking thread waits until /dev/fuse is closed. So it is one
-// without the descriptors of the others, which would keep that open. Raw calls, as TSan knows of one table only.
+// Makes the kernel write back the dirty pages of shared mappings, with syncfs(2). No signal ends a FUSE request that
+// this process has read, so if the process is killed meanwhile, the calling thread waits until /dev/fuse is closed. It
+// therefore runs with its own descriptor table, which does not keep /dev/fuse open. It uses raw system calls, because
+// TSan assumes a single table.
 void WriteBackMappings(const std::string& mountpoint) {
   std::thread([&] {
     CloseFromInThread(STDERR_FILENO + 1);
@@ -103,7 +108,8 @@ void SyncAndUnmountOne(const MountOptions& options, const MountEntry& mount) {
   if (!taken) LogError("unmounting: {}", ToString(taken.error()));
 }
 
-// All mounts of the file system. Runs on a thread of its own: all of it needs answers from the loop.
+// Flushes and unmounts all mounts of the file system `device`. Must run on a separate thread, because it waits for
+// requests that the event loop answers.
 void SyncAndUnmount(const MountOptions& options, const std::string& device) {
   for (const MountEntry& mount : MountsOf(device) | std::views::reverse) SyncAndUnmountOne(options, mount);
 }
@@ -116,7 +122,7 @@ Result<Descriptor> CatchMountSignals() {
   for (int signal : {SIGINT, SIGTERM, SIGHUP, SIGUSR1}) sigaddset(&set, signal);
   if (pthread_sigmask(SIG_BLOCK, &set, nullptr) != 0) return Fail(ErrorCode::kInternal, "blocking signals");
   std::signal(SIGPIPE, SIG_IGN);
-  std::signal(SIGXFSZ, SIG_IGN);  // `ulimit -f` counts for a memfd, too
+  std::signal(SIGXFSZ, SIG_IGN);  // `ulimit -f` also limits the mount's memfds; don't die of that
   Descriptor signals(signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC));
   if (!signals) return Fail(ErrnoError(errno, "signalfd"));
   return signals;
@@ -159,7 +165,8 @@ Status MountProcess::Succeed() {
 Status MountProcess::Run() {
   TRY(WatchSignals());
   AllowDescriptors(kDescriptors);
-  // Memory that this process needs to write out dirty pages must not wait for dirty pages to be written out.
+  // Tell the kernel that this process writes out dirty pages, so that its memory allocations don't wait for that
+  // write-out and deadlock.
   prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0);
   TaskGroup group(loop_);
   loop_.Post([&] { group.Spawn(Main()); });
@@ -181,8 +188,9 @@ Status MountProcess::WatchSignals() {
   return {};
 }
 
-// Until the file system can be used, the end of the command that asked for it ends all. Then the command may have to
-// mount it, and ends afterwards: if it has not, the file system goes with whole_.
+// Polls whether the command that asked for the mount has ended. If it ends before the file system is ready, exits.
+// After that, the command may still have to attach the mount, so the detached mount `whole_` stays open until the
+// command ends. If it has attached nothing, closing `whole_` ends the file system.
 void MountProcess::CheckParent() {
   if (parent_ < 0 || (ready_ && !whole_)) return;
   char byte;
@@ -226,7 +234,7 @@ void MountProcess::OnKeeper() {
 void MountProcess::OnStop(int signal, int count) {
   if (count <= stop_) return;
   if (!ready_ && !succeeds_) GiveUp(128 + signal);
-  // A successor has data to write out, so it goes on until the second signal.
+  // A worker that is taking over a mount may have data to write out, so it gives up only at the second signal.
   if (!ready_ && count > 1) ExitWorker(keeper_, Fail(ErrorCode::kCancelled, "it was stopped while it took over"));
   LogInfo("unmounting {1} on signal {0}", signal, options_.mountpoint);
   stop_ = count;
@@ -236,7 +244,7 @@ void MountProcess::OnStop(int signal, int count) {
 Task<void> MountProcess::Main() {
   if (succeeds_) {
     const Status taken = co_await TakeOver();
-    if (!taken) ExitWorker(keeper_, taken);  // which leaves all to the next one
+    if (!taken) ExitWorker(keeper_, taken);  // leaves the mount's state for the next worker
   } else {
     result_ = co_await Begin();
   }
@@ -261,7 +269,9 @@ void MountProcess::SendAttachment(int descriptor, Place place) {
 }
 
 void MountProcess::TellTerminal() {
-  if (options_.warned && options_.attach) return;  // the last attempt shares nothing, which is news
+  // An earlier attempt has printed the warnings. But the last attempt (without `attach`) gives up sharing a process,
+  // which needs a new warning.
+  if (options_.warned && options_.attach) return;
   if (options_.share && options_.socket.empty() && !options_.stable_inodes)
     SayAtStart(options_, WarningOfUnshared(cluster_, device_, options_.mountpoint, why_not_shared_));
   if (other_.descriptor && options_.cache_root_acl && other_.place == Place::kBelowRoot) {
@@ -270,7 +280,8 @@ void MountProcess::TellTerminal() {
   }
 }
 
-// Asks the cluster who it is, without a session: that would make the other process forget things.
+// Looks for a running process that serves this cluster and can serve this mount too. It first asks the cluster for its
+// id, without opening a session, which could make that process lose cached state.
 Task<Status> MountProcess::FindOther() {
   Metrics metrics;
   client::ClientOptions asking = engine_options_;
@@ -306,8 +317,9 @@ Task<void> MountProcess::Join(Descriptor fuse) {
   other_.descriptor = std::move(fuse);
 }
 
-// Makes the file system, and leaves it to the command that waits to mount it. Empty: the kernel or the container
-// doesn't let this process do it so; it mounts by itself, as an ordinary user's does.
+// Creates the file system as a detached mount, for the waiting mount command to attach, and returns its /dev/fuse
+// descriptor. Returns an empty descriptor if the kernel or container doesn't allow that. This process then mounts
+// through libfuse, as for an ordinary user.
 Descriptor MountProcess::MakeDetached() {
   Descriptor fuse(open("/dev/fuse", O_RDWR | O_CLOEXEC));
   Result<Descriptor> whole = MakeMount(fuse.get(), options_);
@@ -405,7 +417,7 @@ void MountProcess::StartHttp() {
   const Result<Address> address = ParseAddressOption("-o http=", options_.http, 0);
   const Status started = address ? http_.Start(*address, "-o http=") : Fail(address.error());
   if (started) return;
-  // The predecessor has the port until its last thread has left the kernel.
+  // After a take-over, retry once: the previous worker keeps the port until its last thread has left the kernel.
   if (succeeds_ && !http_timer_) http_timer_ = loop_.RunAfter(1s, [this] { StartHttp(); });
   else LogWarning("{}", ToString(started.error()));
 }
@@ -461,7 +473,8 @@ void MountProcess::ListenForUnmounts() {
   if (!listens) control_timer_ = loop_.RunAfter(kMountedCheck, [this] { ListenForUnmounts(); });
 }
 
-// Which mounts this process serves by now.
+// Finds out which mounts this process serves now, and updates the client's name and whether reads update access times.
+// Repeats itself every kLookAround.
 void MountProcess::LookAround() {
   look_timer_ = loop_.RunAfter(kLookAround, [this] { LookAround(); });
   const std::vector<MountEntry> mounts = MountsOf(device_);
@@ -479,19 +492,22 @@ Task<Status> MountProcess::SyncLast() {
   return engine_->SyncOwn(engine_->HasUnwritten() ? kWriteOutTimeout : kLastSyncPatience);
 }
 
-// A mount is gone, and others stay.
+// Flushes and syncs all writes for the unmount command that waits on the connection `asking`, and reports any loss to
+// it. This is for an unmount that leaves other mounts of the file system running.
 Task<void> MountProcess::WriteOut(Descriptor asking) {
-  if (ended_) {  // none stays: all is written out when this process has ended
+  if (ended_) {  // no mount is left, so the command waits for this process's final flush
     leaving_.push_back(std::move(asking));
     co_return;
   }
   const std::string places = Places();
   if (sharing_) LookAround();
-  const Descriptor answered = std::move(asking);  // closed at the end
+  const Descriptor answered = std::move(asking);  // closing it on return tells the command that we are done
   const Counter& losses = metrics_.counter("shoal_client_write_errors_total", "");
   const uint64_t before = losses.value();
   const Status synced = co_await SyncLast();
-  if (!synced) {  // also when a server can't sync, though every byte is there
+  // The sync also fails if a server has all the data but can't sync it. So flush, and find out below whether data was
+  // lost.
+  if (!synced) {
     LogWarning("writing out: {}", ToString(synced.error()));
     co_await engine_->FlushAll();
   }
@@ -518,7 +534,8 @@ Task<void> MountProcess::WaitForEnd() {
   if (!ended_) co_await TakeAway();
 }
 
-// After SIGTERM: serves on until the kernel has written out and let go, but not for ever; a second signal ends that.
+// Unmounts after a signal such as SIGTERM. Keeps serving until the kernel has written back its pages and ended the FUSE
+// session, but only for a limited time. A second signal ends the wait.
 Task<void> MountProcess::TakeAway() {
   int signals = stop_;
   if (sharing_) sharing_->End();
@@ -565,7 +582,7 @@ Task<void> MountProcess::Finish() {
   probe_timer_.reset();
   if (control_) control_->Release();
   if (result_) keeper_.Send(word::kEnding);
-  if (session_) session_->Cut(device_);  // whoever still waits gets ENOTCONN
+  if (session_) session_->Cut(device_);  // requests that are still waiting fail with ENOTCONN
   if (unmounter_.joinable()) unmounter_.join();
   if (fs_) fs_->ReleaseAll();
   if (engine_) {

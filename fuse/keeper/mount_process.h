@@ -1,4 +1,5 @@
-// The worker of a mount, or of several of one cluster: loop, engine, session, signals.
+// MountProcess: the worker process that serves one mount, or several of one cluster. It runs the event loop, the
+// client's engine and the FUSE session, and handles signals.
 #pragma once
 
 #include <memory>
@@ -21,15 +22,16 @@
 
 namespace shoal::fuse {
 
-// Blocks SIGINT, SIGTERM, SIGHUP and SIGUSR1, and gives a signalfd for them. No other thread may exist.
+// Blocks SIGINT, SIGTERM, SIGHUP and SIGUSR1, and returns a signalfd for them. Requires that no other thread exists
+// yet.
 Result<Descriptor> CatchMountSignals();
 bool AsksToUnmount(int signal, const MountOptions& options);
 // Points the standard descriptors at /dev/null.
 void LeaveTerminal();
 
-// Serves one mount, and others of that cluster that join it (sharing.h), until the last of them is gone or its keeper
-// has it retire. Owner: the worker's main function. Mount or Succeed is called once, on the only thread, which becomes
-// the loop.
+// Serves one mount, and any other mounts of the cluster that join it (sharing.h). It runs until the last of them is
+// unmounted, or its supervising process (the keeper) replaces it. Owner: the worker's main function. Call Mount or
+// Succeed once, on the process's only thread, which then runs the event loop.
 class MountProcess {
  public:
   MountProcess(const MountOptions& options, Channel& keeper);
@@ -37,11 +39,11 @@ class MountProcess {
   MountProcess(const MountProcess&) = delete;
   MountProcess& operator=(const MountProcess&) = delete;
 
-  // Until the file system is unmounted. The error that stopped it from being mounted, or the first of writing out.
-  // `parent`: a descriptor whose end of file means that nobody waits any more: first for the file system, then with the
-  // descriptor by which that is to be mounted (-1: none).
+  // Mounts the file system, and serves it until it is unmounted. Returns the error that prevented the mount, or the
+  // first error of the final flush. `parent` is a socket that reaches end of file when the command that asked for the
+  // mount has ended, or -1. If that command ends before the file system is mounted, the mount is cancelled.
   Status Mount(int parent);
-  // The same for a mount that another worker has served.
+  // Takes over a mount from the previous worker process, and serves it until it is unmounted.
   Status Succeed();
 
  private:
@@ -82,32 +84,34 @@ class MountProcess {
   Channel& keeper_;
   int parent_ = -1;
   Descriptor signals_;
-  client::ClientOptions engine_options_;  // but for the journal
+  client::ClientOptions engine_options_;  // the engine's options, except for the crash journal
   Handover handover_;
   Metrics metrics_;
   EventLoop loop_;
-  WaitList changed_;  // one of the flags below has changed
+  WaitList changed_;  // woken when the state changes, such as `ready_`, `ended_` or `stop_`
   std::unique_ptr<client::Engine> engine_;
   std::unique_ptr<MountFs> fs_;
   std::unique_ptr<FuseSession> session_;
   std::unique_ptr<ControlSocket> control_;
-  std::unique_ptr<Sharing> sharing_;  // null: this process serves one mount
-  Attachment other_;                  // of the process that serves this mount, too
+  std::unique_ptr<Sharing> sharing_;  // lets other mounts share this process; null if it serves only one
+  Attachment other_;                  // what to mount if another mount's process will serve this one too
   std::string cluster_, why_not_shared_;
-  Descriptor whole_;  // keeps the file system until its first mount has a place
+  Descriptor whole_;  // a detached mount that keeps the file system alive until the command has attached it
   TaskGroup tasks_;
   HttpServer http_;
-  std::vector<Descriptor> leaving_;  // of those who wait for this process to end
+  std::vector<Descriptor> leaving_;  // connections of unmount commands that wait for this process to end
   std::unique_ptr<EventLoop::Timer> parent_timer_, look_timer_, control_timer_, http_timer_, key_timer_, probe_timer_;
   std::thread unmounter_;
-  std::string device_;                     // of the mount, "MAJOR:MINOR"
-  uint64_t told_early_losses_ = 0;         // by the last unmount
-  std::string places_;                     // of the mounts that share this process, when it last looked
-  bool started_ = false;                   // the engine
-  bool ready_ = false;                     // mounted, the kernel has agreed
-  bool ended_ = false;                     // unmounted
-  int stop_ = 0;                           // SIGTERM and SIGINT received
-  int stops_caught_ = 0, stops_told_ = 0;  // one signal may reach this process, its keeper, or both
+  std::string device_;              // the mount's device number, "MAJOR:MINOR"
+  uint64_t told_early_losses_ = 0;  // count of lost asynchronous operations as of the last unmount
+  std::string places_;              // the mount points that this process served when it last looked
+  bool started_ = false;            // the engine has started
+  bool ready_ = false;              // the FUSE_INIT handshake is complete
+  bool ended_ = false;              // the FUSE session has ended, as after an unmount
+  int stop_ = 0;                    // number of signals received that ask for an unmount
+  // Unmount signals that this process caught itself, and that its supervisor (the keeper) forwarded. One signal may
+  // arrive both ways, so `stop_` is the larger count.
+  int stops_caught_ = 0, stops_told_ = 0;
   bool succeeds_ = false, retiring_ = false;
   bool taken_away_ = false;
   Status result_;

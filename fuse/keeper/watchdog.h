@@ -5,7 +5,7 @@
 
 namespace shoal::fuse {
 
-// Starts a child process, `fuse-watchdog`, that aborts the FUSE connection of `device` when the calling thread ends.
+// Starts a child process, `fuse-watchdog`, that aborts the FUSE connection of `device` when the calling process ends.
 // Returns false if this user can't abort connections, or fork fails.
 //
 // A thread of the serving process that invalidates the kernel's pages waits for reads and write-back, and no signal

@@ -41,7 +41,7 @@ class AnsweredThreads {
   // the caller, or Await would deadlock.
   enum class Blocked { kSkipped, kAwaited };
   // Waits until each thread that got a FUSE reply about `inode` (a directory or a file) no later than `until` has run
-  // again, and so has applied that reply to the kernel's caches.
+  // again, and so has applied that reply to the kernel's caches. Gives up on a thread 10 s after its reply.
   Task<void> Await(InodeId inode, SteadyTime until = SteadyTime::max(), Blocked blocked = Blocked::kSkipped);
 
  private:

@@ -14,9 +14,9 @@
 
 namespace shoal::fuse {
 
-// The kernel caches a directory under one name only. If a lookup finds the directory under a new name, the mount first
-// invalidates the old name. If something in the directory is still in use, the kernel then moves its dentry to the new
-// name. If the kernel can't (ESTALE), the mount gives the directory a new node id.
+// The kernel caches a directory under one name only. If a lookup finds the directory under a new parent, the mount
+// first invalidates the old name. If something in the directory is still in use, the kernel then moves its dentry to
+// the new name. If the kernel can't (ESTALE), the mount gives the directory a new node id.
 //
 // This state machine decides those steps, and itself sends nothing and waits for nothing. For each lookup, its owner
 // calls Plan, performs the returned step, reports the outcome, and ends with Conclude. Directories are identified by
@@ -24,7 +24,7 @@ namespace shoal::fuse {
 class DirectoryMoves {
  public:
   enum class Step {
-    kNone,     // answering the lookup moves no directory in the kernel's cache
+    kNone,     // answering the lookup gives the directory no new parent in the kernel's cache
     kTry,      // answering the lookup makes the kernel try to move the directory
     kRefused,  // the kernel can't move the directory, so it needs a new node id
     // Invalidate the directory's old name in the kernel, then call AfterDrop if MayGetLocks returns true. Unless

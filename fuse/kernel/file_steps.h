@@ -38,7 +38,7 @@ struct Change {
   bool append = false;      // an append: the mount writes at the file's true end, which may differ from `offset`
   bool extends = false;     // the change appends, or ends beyond the file's true end
   bool keeps_size = false;  // FALLOC_FL_KEEP_SIZE
-  uint32_t thread = 0;      // id of the requesting thread; 0 if it is in another pid namespace
+  uint32_t thread = 0;      // for a write, the id of the requesting thread; 0 if it is in another pid namespace
   std::optional<Outcome> outcome = {};  // none: the change is yet to be made, or has failed
 };
 
@@ -60,8 +60,9 @@ enum class Step {
   // Wait until earlier writebacks of dirty pages have reached the engine (the client's core). If they came later, they
   // would overwrite this change with older bytes.
   kAwaitWriteBacks,
-  // For a writeback of dirty pages: wait for earlier writebacks, and skip the ranges in InFlight::bypasses. Those were
-  // changed without the page cache, as by a direct write, so the pages may have older bytes there.
+  // For a writeback of dirty pages: stay off the fast path, which could overtake earlier writebacks, and skip the
+  // ranges in InFlight::bypasses. Those were changed without the page cache, as by a direct write, so the pages may
+  // have older bytes there.
   kSpareBypasses,
   // Raise the file size cached in the kernel after an append landed beyond it, so that the kernel knows the offset of
   // the next append.

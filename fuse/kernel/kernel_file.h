@@ -64,7 +64,7 @@ struct KernelFile {
     bool used = false;   // the kernel may cache pages: the file was mapped, or opened without direct I/O
     Extent cached;       // the kernel has no page outside this range, and is reading none
     uint64_t fills = 0;  // number of requests so far that put data into the page cache
-    // Counts the page invalidations, as after a direct write or a punched hole, since the kernel last read a page.
+    // Counts the page invalidations, as after a direct write or a punched hole, since the kernel last filled a page.
     uint32_t drops_in_a_row = 0;
     // True once a long series of direct writes has made the mount invalidate all pages of the file. That is done only
     // once while the file stays open.
@@ -76,7 +76,7 @@ struct KernelFile {
     // When (by Engine::LeaseClock) the mount last corrected the kernel's cached file size, and invalidated the pages
     // that the kernel might have zeroed beyond the outdated size; 0 if never.
     uint64_t safe_since = 0;
-    bool copied = false;  // copy_file_range wrote the file, and nobody has opened or read it since
+    bool copied = false;  // copy_file_range wrote the file, and no open or read has used the page cache since
   };
 
   // Counts of the file's open handles.
@@ -89,7 +89,7 @@ struct KernelFile {
   // file can no longer be mapped for writing.
   struct Locked {
     bool mapped = false;    // a process that released a lock on the file was found to map it for writing
-    uint32_t searches = 0;  // number of unlocks that searched /proc for a writable mapping of the file
+    uint32_t searches = 0;  // number of unlocks that had to check whether the file is mapped for writing
     // Ids of the processes that have released a lock on the file while no other client had it open. Before another
     // client may read the file, the mount checks whether they have it mapped. 0 stands for any process.
     std::vector<uint32_t> releasers;
@@ -163,7 +163,8 @@ struct KernelFile {
   void FillsPages(Extent range);
   // Records that the kernel is about to learn that the file has at least `at_least` bytes.
   void Reaches(uint64_t at_least);
-  // Resets the state after the kernel has forgotten the inode. Only the open handles and their pending work remain.
+  // Resets what is known of the kernel's caches, after the kernel has forgotten the inode. The counts of open handles
+  // and their pending work remain.
   void Forget();
 
   InodeId inode;
@@ -173,7 +174,7 @@ struct KernelFile {
   Handles handles;
   Locked locked;
   uint64_t refused_write_backs = 0;  // number of failed writebacks; what programs had stored in those pages is lost
-  // The directory in which the kernel last looked the file up; none if this worker has seen no lookup.
+  // The directory in which the file was last looked up, created or renamed; none if this worker has seen none of these.
   InodeId directory;
   // Other mounts could change the file while it was open on this mount. The flag survives a crash or an upgrade.
   bool shared = false;

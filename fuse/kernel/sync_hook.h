@@ -10,8 +10,9 @@
 namespace shoal::fuse {
 
 // Syncs the mount when sync(2) writes the dirty page of a helper block device (SyncDevice). The device is created at
-// the mount's first change, and is dirty only from a change until the next sync, so sync(2) never waits for an idle
-// mount. Errors are logged, as sync(2) can't return any. Owner: MountFs; on the loop.
+// the mount's first change, and only if the mount is root's. It is dirty only while there are changes to sync, so
+// sync(2) does not wait for a mount that has none. Errors are logged, as sync(2) can't return any. Owner: MountFs; on
+// the loop.
 class SyncHook {
  public:
   static constexpr Duration kSyncTimeout = 30s;  // how long a sync waits for a cluster that makes no progress

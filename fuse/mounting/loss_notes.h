@@ -13,9 +13,9 @@ namespace shoal::fuse {
 // Writes `line` as an error to the mount's log and to syslog.
 void AlertAdministrator(const std::string& line);
 
-// A file, beside the default mount logs, that says that a mount has lost writes. It is written before the final flush,
-// so that it is there even if the process is killed, and withdrawn if the flush succeeds. Readers ignore it while its
-// process still runs. If it can't be created, only the log reports a loss.
+// A file, beside the default mount logs, that says that a mount has lost writes. If writes are still buffered, it is
+// written before the final flush, so that it is there even if the process is killed, and withdrawn if the flush
+// succeeds. ReadLossNotes ignores it while this object exists. If it can't be created, only the log reports a loss.
 class LossNote {
  public:
   // `places` lists the last mount points of the file system, for the note's text.
@@ -30,7 +30,8 @@ class LossNote {
 
 // Returns a warning for each note of lost writes that this user's mounts of `cluster` have left on this machine.
 std::vector<std::string> ReadLossNotes(const std::string& cluster);
-// Returns whether this user's ended mount process with pid `worker` has left a note of lost writes at or after `since`.
+// Returns whether this user's mount process with pid `worker` has left a note of lost writes at or after `since`. A
+// note up to 2 s older counts too, as file times can be coarse.
 bool HasLeftLossNote(int worker, std::filesystem::file_time_type since);
 
 }  // namespace shoal::fuse

@@ -1,4 +1,4 @@
-// Attributes of inodes and of the file system, extended attributes.
+// FUSE handlers for inode attributes, statfs and extended attributes.
 #include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -42,10 +42,11 @@ client::Attr AttrAboveTop() {
   return attr;
 }
 
-// When an asynchronous write that was to make a file longer has failed, the kernel truncates the file to the size of
-// which it heard last (fuse_direct_IO and fuse_do_truncate in Linux's fs/fuse/file.c): with the same request as
-// ftruncate(2), from the thread that wrote. That would cut off what others have appended since. The kernel doesn't look
-// at the answer; a program of which we can't know what it does hears EINTR, and truncates when it tries again.
+// Returns whether a truncation by `thread` seems to be the kernel's own cleanup, and must be refused. If an
+// asynchronous write that extends a file fails, the kernel truncates the file to its last known size (fuse_direct_IO
+// and fuse_do_truncate in Linux's fs/fuse/file.c). That looks like ftruncate(2) by the writing thread, and would cut
+// off what other clients have appended since. The kernel ignores the answer. A real ftruncate that is mistaken for this
+// gets EINTR, and works when retried.
 bool IsOldSize(MountFs& fs, FileHandle& file, uint32_t thread) {
   if (file.failed_by != thread && std::ranges::find(file.writing, thread) == file.writing.end()) return false;
   file.failed_by.reset();
@@ -57,7 +58,9 @@ Op Setattr(MountFs& fs, Call call, InodeId inode, client::AttrChange change, Fil
   std::optional<Using<FileHandle>> use;
   if (file) use.emplace(fs, file);
   client::Handle* handle = file ? file->handle.get() : nullptr;
-  if (const int64_t* read = fs.engine().atimes().Find(inode)) {  // told late, it would undo this, or be undone
+  // Deal with a queued access time update first: send it now, unless this change sets the access time itself. Sent
+  // later, it could undo this change, or be undone by it.
+  if (const int64_t* read = fs.engine().atimes().Find(inode)) {
     const int64_t time = *read;
     fs.engine().atimes().Forget(inode);
     if (!change.atime_ns && !change.atime_now) co_await fs.engine().atimes().Touch(inode, time);
@@ -72,7 +75,7 @@ Op Setattr(MountFs& fs, Call call, InodeId inode, client::AttrChange change, Fil
   else call.Fail(attr.error());
 }
 
-// With default_permissions the kernel decides by itself; this answers a kernel that asks all the same.
+// With default_permissions the kernel checks access itself. This handler is for a kernel that sends ACCESS anyway.
 Op Access(MountFs& fs, Call call, InodeId inode, int mask) {
   call.Arm();
   auto attr = co_await fs.engine().GetAttr(call.cred(), inode);
@@ -87,7 +90,8 @@ Op Statfs(MountFs& fs, Call call, InodeId inode) {
   else call.Fail(stat.error());
 }
 
-// A size of 0 asks how much room the answer needs.
+// Answers GETXATTR or LISTXATTR with `data`. `size` is the caller's buffer size; 0 asks only for the length of the
+// data.
 void AnswerSized(Call& call, const char* data, size_t length, size_t size) {
   if (size == 0) call.Size(length);
   else if (length > size) call.Error(ERANGE);
@@ -96,15 +100,16 @@ void AnswerSized(Call& call, const char* data, size_t length, size_t size) {
 
 Op Getxattr(MountFs& fs, Call call, InodeId inode, std::string name, size_t size) {
   call.Arm();
-  // The kernel caches an ACL without a timeout, unless it is told to drop it while it waits for the answer (__get_acl()
-  // in Linux's fs/posix_acl.c). So it may keep one only under a lease, which comes with the attributes.
+  // The kernel caches an ACL without a timeout, unless it is invalidated while the kernel waits for the answer
+  // (__get_acl() in Linux's fs/posix_acl.c). That is safe only under a lease. So fetch the attributes, which bring a
+  // lease, and invalidate the ACL below if the lease did not last.
   const bool is_acl = IsAclName(name);
   if (is_acl && !fs.engine().HeldSince(inode, fs.engine().LeaseClock()))
     (void)co_await fs.engine().GetAttr(call.cred(), inode);
   const uint64_t since = fs.engine().LeaseClock();
   auto value = co_await fs.engine().GetXattr(call.cred(), inode, name);
   if (is_acl && !fs.engine().HeldSince(inode, since)) fs.caches().DropAttributes(inode);
-  // The kernel looks for an ACL before it lets anybody into a removed directory.
+  // The kernel asks for the ACL before it lets a process into a removed directory, so answer "none" instead of ESTALE.
   const bool removed = !value && value.error().code == ErrorCode::kStale && fs.removed().Find(inode);
   if (removed) call.Error(ENODATA);
   else if (value) AnswerSized(call, value->data(), value->size(), size);
@@ -133,8 +138,9 @@ Op Listxattr(MountFs& fs, Call call, InodeId inode, size_t size) {
 
 Op Removexattr(MountFs& fs, Call call, InodeId inode, std::string name) {
   call.Arm();
-  // Before anybody changes the content of a file the kernel takes its capabilities away (file_remove_privs() in
-  // Linux's fs/inode.c); it sees to it that others need CAP_SETFCAP for that. An older metaserver lets only root do so.
+  // The kernel removes security.capability on behalf of any user who writes the file (file_remove_privs() in Linux's
+  // fs/inode.c). An older metaserver lets only root do that, so retry as root. That is safe, because the kernel itself
+  // demands CAP_SETFCAP for any other removal.
   Status status = co_await fs.engine().RemoveXattr(call.cred(), inode, name);
   const bool refused =
       !status && (status.error().code == ErrorCode::kAccessDenied || status.error().code == ErrorCode::kNotPermitted);
@@ -171,8 +177,9 @@ void AccessHandler(fuse_req_t req, fuse_ino_t node, int mask) {
 void StatfsHandler(fuse_req_t req, fuse_ino_t node) {
   MountFs& fs = FsOf(req);
   Call call(fs, req);
-  // If statfs(2) works, umount(8) takes the type for plain "fuse", and skips umount.fuse.shoal, which waits for the
-  // flush (lookup_umount_fs_by_statfs() in util-linux's libmount/src/context_umount.c).
+  // Fail statfs(2) for umount(8). If it succeeded, umount would take the type for plain "fuse" and skip the helper
+  // umount.fuse.shoal, which waits for the flush (lookup_umount_fs_by_statfs() in util-linux's
+  // libmount/src/context_umount.c).
   if (ReadProcStatus(call.thread()).starts_with("Name:\tumount\n")) return void(call.Error(EOPNOTSUPP));
   Statfs(fs, std::move(call), fs.InodeOf(node));
 }

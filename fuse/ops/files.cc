@@ -1,4 +1,4 @@
-// Open files: open, create, read, write, flush, fsync, release.
+// FUSE handlers for open files: open, create, read, write, flush, fsync, release.
 #include <fcntl.h>
 #include <linux/fuse.h>
 #include <sys/stat.h>
@@ -17,17 +17,19 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr size_t kSharedFrom = 64 << 10;  // bytes of a write that waits in the buffer it came in
+// A write of at least this many bytes stays in its request buffer while it waits. Smaller ones are copied out.
+constexpr size_t kSharedFrom = 64 << 10;
 
-// What the kernel shall do with an open file's pages.
+// Sets the flags in the answer to an open that tell the kernel whether to use and keep the file's cached pages.
 void SetCaching(MountFs& fs, FileHandle& file, fuse_file_info& info) {
   if (!file.direct) fs.files().UsesPages(*file.kernel);
   info.direct_io = file.direct;
-  info.keep_cache = !file.direct;  // what others change was dropped before (KernelCaches)
+  info.keep_cache = !file.direct;  // safe, since other clients' changes invalidate the pages (KernelCaches)
 }
 
-// The kernel would go on with what it has cached. Attributes may say that a file has no blocks, which a mapping can
-// change unseen. And reads from the page cache update no access time, so once a day the first page is read anew.
+// At an open, invalidates two things that the kernel would otherwise keep using. One is attributes that show no
+// allocated blocks, if a mapping may have added some unnoticed. The other is the first page, if the access time is over
+// a day old, because reads from the page cache never update that time.
 Task<void> RenewCaches(MountFs& fs, FileHandle& file, const client::Attr& attr) {
   if (fs.files().MayHideStores(attr)) fs.caches().DropAttributes(attr.inode);
   const bool counts = fs.keeps_atimes() && !(file.flags & O_NOATIME) && (file.flags & O_ACCMODE) != O_WRONLY;
@@ -40,8 +42,8 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
   const NameLease lease(fs, parent);
   auto opened = co_await fs.engine().Create(call.cred(), parent, name, mode & 07777, info.flags, call.umask());
   fs.freshness().Changed(parent);
-  // ESTALE: another mount has just made something there that the kernel opens by itself (a link, a pipe): it looks the
-  // name up again.
+  // If another mount has just created a symbolic link or a non-regular file under this name, answer ESTALE, here and
+  // below. The kernel then looks the name up again, and opens that by itself.
   if (!opened) {
     if (opened.error().code == ErrorCode::kTooManySymlinks) call.Error(ESTALE);
     else call.Fail(opened.error());
@@ -75,7 +77,8 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
     co_return;
   }
   FileHandle* file = fs.AddFile(info.fh, std::move(opened->handle), info.flags);
-  // The answer tells the kernel no size.
+  // The answer to OPEN carries no size. So unless the lease has been held throughout, start updating the kernel's size
+  // of the file in the background.
   if (!(info.flags & O_TRUNC) && !fs.engine().HeldSince(inode, asked)) fs.follower().Exposed(file->kernel);
   if (kill_suid_sgid && (info.flags & O_TRUNC) && (opened->attr.mode & 06000)) {
     client::AttrChange change;
@@ -99,8 +102,8 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
   if (!call.Open(&info)) fs.RemoveFile(file);
 }
 
-// Whether a read is for the page cache. A mapping has pages there whatever its handle. Only reads that bypass it name a
-// lock owner (fuse_send_read in Linux's fs/fuse/file.c).
+// Returns whether a read fills the page cache. Even a direct I/O handle gets such reads, for memory mappings. Only
+// reads that bypass the cache name a lock owner (fuse_send_read in Linux's fs/fuse/file.c).
 bool IsForPages(const FileHandle& file, const fuse_file_info& info) { return !file.direct || info.lock_owner == 0; }
 
 Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, bool for_pages) {
@@ -130,8 +133,8 @@ Change::Kind KindOfWrite(const FileHandle& file, bool mapped) {
   return file.direct ? Change::Kind::kDirect : Change::Kind::kCached;
 }
 
-// Whether a write must be on the disks when it is answered. The kernel sends an FSYNC of its own after the O_SYNC
-// writes that go through its page cache.
+// Returns whether a write must be synced before it is answered. O_SYNC writes through the page cache need not be, since
+// the kernel follows them with an FSYNC.
 bool IsSync(const MountFs& fs, const FileHandle& file, int flags) {
   return fs.options().sync || (file.direct && (flags & (O_SYNC | O_DSYNC)));
 }
@@ -141,7 +144,7 @@ void FailWrite(Call& call, FileHandle& file, const Error& error) {
   call.Fail(error);
 }
 
-// Keeps the thread among those that write. Owner: the request's coroutine.
+// Lists `thread` in FileHandle::writing while this object lives. Owner: the write request's coroutine.
 class Writing {
  public:
   Writing(FileHandle& file, uint32_t thread) : file_(file), thread_(thread) { file_.writing.push_back(thread); }
@@ -158,9 +161,8 @@ Op Write(MountFs& fs, Call call, FileHandle* file, FileChange change, Buffer dat
   Using<FileHandle> use(fs, file);
   const Writing writing(*file, call.thread());
   call.Arm();
-  how.asker = {&call, [](const void* who) {
-                 return static_cast<const Call*>(who)->waiting();
-               }};  // a killed one must not write later
+  // Let the engine check that the caller is still waiting, so that a killed caller's write is not applied later.
+  how.asker = {&call, [](const void* who) { return static_cast<const Call*>(who)->waiting(); }};
   const size_t size = data.size();
   co_await change.Begin();
   const Result<uint64_t> written = co_await change.Write(std::move(data), how);
@@ -173,7 +175,7 @@ Op Write(MountFs& fs, Call call, FileHandle* file, FileChange change, Buffer dat
   else FailWrite(call, *file, status.error());
 }
 
-// The rest of a write that the engine has taken or refused at once.
+// Finishes and answers a write that the engine has accepted or refused without waiting.
 Op FinishWrite(MountFs& fs, Call call, FileHandle* file, FileChange change, Result<uint64_t> written, size_t size) {
   Using<FileHandle> use(fs, file);
   const Writing writing(*file, call.thread());
@@ -230,8 +232,8 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
   MountFs& fs = FsOf(req);
   FileHandle* file = FileOf(req, info);
   const Wire& wire = fs.wire();
-  // fcntl(2) may have changed O_APPEND since the open. What the kernel writes out of a mapping comes through any handle
-  // that is open for writing, and has its place.
+  // Take O_APPEND from this request, since fcntl(2) may have changed it after the open. Ignore it for pages written
+  // back from a mapping: they come through any writable handle, and have a fixed offset.
   const bool mapped = info->writepage;
   if (!mapped) NoteUser(*file, req);
   client::WriteHow how{
@@ -246,7 +248,8 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
   size_t at = static_cast<size_t>(reinterpret_cast<const uint8_t*>(data) - wire.buffer.data());
   Buffer piece = wire.buffer.Slice(at, size);
   Call call(fs, req);
-  // Linux 5.10 asks for that only in direct writes.
+  // Without HANDLE_KILLPRIV_V2 (Linux 5.10), the kernel asks to clear the set-id bits only in direct writes, so decide
+  // that here.
   if (!(wire.answer_flags & FUSE_HANDLE_KILLPRIV_V2)) how.kill_suid_sgid = !mapped && !MayKeepSetIds(call.cred());
   FileChange change(fs, *file,
                     {.kind = KindOfWrite(*file, mapped),
@@ -264,7 +267,8 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
       return;
     }
   }
-  // What waits must not keep a whole request buffer for a few bytes. The engine copies as little, too.
+  // Copy a small write before it waits, so that a few bytes don't keep a whole request buffer alive. The engine uses
+  // the same threshold.
   if (size < kSharedFrom) piece = Buffer::CopyOf(piece.view());
   Write(fs, std::move(call), file, std::move(change), std::move(piece), how, sync);
 }

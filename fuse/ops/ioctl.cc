@@ -1,4 +1,5 @@
-// What `shoal` asks a mount through a file of it (fuse/ioctl.h), and chattr(1) and lsattr(1).
+// FUSE handlers for ioctls: those that the `shoal` command sends to a mount (fuse/ioctl.h), and those of chattr(1) and
+// lsattr(1).
 #include "fuse/ioctl.h"
 
 #include <linux/fs.h>
@@ -58,7 +59,8 @@ Op SyncAll(MountFs& fs, Call call) {
 Op FlushAll(MountFs& fs, Call call) {
   call.Arm();
   const auto timer = fs.loop().RunAfter(10s, [&call] { call.Error(ETIMEDOUT); });
-  // A stuck file must not hold up every command about other files for so long.
+  // Give up after only 2 s if the amount of dirty data has not changed. One stuck file must not delay every command
+  // about other files by the full timeout.
   const auto stuck = fs.loop().RunAfter(2s, [&call, &fs, before = fs.engine().dirty_bytes()] {
     if (before > 0 && fs.engine().dirty_bytes() == before) call.Error(ETIMEDOUT);
   });
@@ -100,7 +102,8 @@ Op UseCache(MountFs& fs, Call call, Opened* file, CacheCall asked) {
   else call.Fail(report.error());
 }
 
-// The open file proves the right to read it. Owning it gives no right to drop: anybody's copy shares its chunks.
+// Handles the ioctl of `shoal cache`. A readable handle proves the caller's right to read the file. But only root or
+// the mount's user may evict data, even of the caller's own file, since any user's copy of a file can share its chunks.
 void HearCacheCall(MountFs& fs, Call call, uint64_t handle, bool is_directory, CacheCall asked) {
   if (fs.options().cache.empty()) return void(call.Error(EOPNOTSUPP));
   if (asked.action > CacheCall::kDropAll) return void(call.Error(EINVAL));
@@ -114,7 +117,8 @@ void HearCacheCall(MountFs& fs, Call call, uint64_t handle, bool is_directory, C
   UseCache(fs, std::move(call), file, asked);
 }
 
-// The kernel knows two forms (its fs/fuse/ioctl.c): flags, and those of XFS with more beside them.
+// Answers a request for the file's chattr flags. The kernel has two forms (fs/fuse/ioctl.c): plain flags, or with
+// `extended`, the struct fsxattr of XFS.
 Op GetFlags(MountFs& fs, Call call, InodeId inode, bool extended) {
   call.Arm();
   Result<std::string> value = co_await fs.engine().GetXattr(call.cred(), inode, kFlagsXattr);
@@ -139,7 +143,8 @@ Op SetFlags(MountFs& fs, Call call, InodeId inode, uint32_t flags) {
   else call.Fail(status.error());
 }
 
-// Nothing: more is asked for than there is.
+// Returns the chattr flags that an FS_IOC_SETFLAGS or FS_IOC_FSSETXATTR request sets. Returns nullopt if it is
+// malformed or asks for something that Shoal does not support.
 std::optional<uint32_t> FlagsIn(unsigned command, const void* data, size_t size) {
   if (command == FS_IOC_SETFLAGS) return ParseFlags({static_cast<const char*>(data), size});
   fsxattr all{};

@@ -1,4 +1,4 @@
-// Locks of fcntl(2) and flock(2). They hold between mounts (client/cache/locks.h).
+// FUSE handlers for fcntl(2) and flock(2) locks, which apply across all mounts (client/cache/locks.h).
 #include <fcntl.h>
 #include <linux/fuse.h>
 #include <sys/file.h>
@@ -33,14 +33,16 @@ bool HoldsExclusive(MountFs& fs, const FileHandle& file, uint64_t owner, bool fl
   return fs.engine().HoldsPartOf(file.inode(), owner, flock, {.exclusive = true});
 }
 
-// Whether the new lock takes the place of an exclusive one. flock(2) also gives a shared one up for the other kind.
+// Returns whether taking the lock `range` gives up a lock that `owner` holds. That happens if a shared lock replaces an
+// exclusive one, and with flock(2) also the other way round.
 bool Releases(MountFs& fs, const FileHandle& file, uint64_t owner, bool flock, client::LockRange range) {
   if (range.exclusive && !flock) return false;
   range.exclusive = !range.exclusive;
   return fs.engine().HoldsPartOf(file.inode(), owner, flock, range);
 }
 
-// `wait_id`: 0 when it is not to wait.
+// Acquires a lock and answers the request. `wait_id` identifies the wait for a blocking request, and is 0 for a
+// non-blocking one.
 Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock, client::LockRange range,
            uint64_t wait_id) {
   Using<FileHandle> use(fs, file);
@@ -50,7 +52,8 @@ Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock,
   Status status;
   if (Releases(fs, *file, owner, flock, range)) {
     status = co_await fs.mappings().BeforeRelease(*file, call.thread(), was_exclusive);
-    // The engine has not heard of the wait yet, so nothing has cancelled it there.
+    // The wait may have been cancelled meanwhile. The engine can't notice that, since it has not been given `wait_id`
+    // yet.
     if (status && wait_id != 0 && (call.interrupted() || !fs.lock_waits().Has(wait_id)))
       status = Fail(ErrorCode::kInterrupted);
   }
@@ -68,7 +71,8 @@ Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock,
   fs.lock_waits().End(wait_id);
   const bool answered = call.Answer(status);
   if (!taken || (answered && status)) co_return;
-  // It was refused after all, or its process was killed. If that has closed the file, nobody gives this lock back.
+  // The lock was acquired, but the request has failed or its caller was killed. Release the lock if the request failed
+  // or the file has been closed meanwhile, since nothing else would.
   const bool unowned = !status || file->released || (!flock && !file->lock_owners.contains(owner));
   if (unowned) status = co_await fs.engine().Unlock(*cred, file->inode(), owner, flock, range);
   if (!status)
@@ -87,7 +91,7 @@ Op Unlock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock, 
   call.Answer(stored ? unlocked : stored);
 }
 
-// libfuse does not pass it on.
+// Returns the pid in the current flock(2) request, which libfuse does not pass on.
 uint32_t ProcessOfFlock(const Wire& wire) {
   if (wire.size < sizeof(fuse_in_header) + sizeof(fuse_lk_in)) return 0;
   return reinterpret_cast<const fuse_lk_in*>(wire.buffer.data() + sizeof(fuse_in_header))->lk.pid;
@@ -97,7 +101,8 @@ uint32_t ProcessOfFlock(const Wire& wire) {
 
 void NoteUser(FileHandle& file, fuse_req_t req) {
   client::LockUsers& users = file.handle->state()->lock_users;
-  // Who locks through it has told who he is. Others cost a look into /proc.
+  // Finding a thread's process costs a read of /proc. Skip it unless the file's locks require it, or if a lock request
+  // through this handle has already named the process.
   if (!users.TellsProcessesApart() || !file.lock_owners.empty()) return;
   const auto thread = static_cast<uint32_t>(fuse_req_ctx(req)->pid);
   if (thread != 0 && std::exchange(file.used_by, thread) != thread)

@@ -1,4 +1,4 @@
-// Names: lookup, making, linking, removing, renaming.
+// FUSE handlers for names: lookup, creation, linking, removal and renaming.
 #include <linux/fs.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -10,9 +10,10 @@
 namespace shoal::fuse {
 namespace {
 
-// The kernel lets root into every directory, but a key may not. If the lookup of a name that is in use fails, the
-// kernel takes the name for removed, and unmounts what is mounted there (fuse_dentry_revalidate in Linux's
-// fs/fuse/dir.c). So root is told of an inode that the kernel has anyway. Errors: kAccessDenied for any other name.
+// Retries a privileged caller's denied lookup as a user who may search the directory. The kernel lets root into every
+// directory, but the client's key may not. If the lookup of a name in use fails, the kernel treats the name as removed,
+// and unmounts whatever is mounted there (fuse_dentry_revalidate in Linux's fs/fuse/dir.c). Reveals only inodes that
+// the kernel already knows, and fails with kAccessDenied for other names.
 Task<Result<client::Attr>> LookUpInUse(MountFs& fs, CredPtr refused, InodeId parent, std::string name) {
   if (refused->uid != 0 && !refused->privileges) co_return Fail(ErrorCode::kAccessDenied);
   CO_TRY_ASSIGN(const client::Attr directory, co_await fs.engine().GetAttr(*refused, parent));
@@ -26,11 +27,14 @@ Task<Result<client::Attr>> LookUpInUse(MountFs& fs, CredPtr refused, InodeId par
 Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   call.Arm();
   const InodeId parent = fs.InodeOf(node);
-  if (name == ".") {  // a file handle of whatever it is: fuse_get_dentry() in Linux's fs/fuse/inode.c
+  // The kernel looks up "." to resolve a file handle, even one of a non-directory (fuse_get_dentry() in Linux's
+  // fs/fuse/inode.c).
+  if (name == ".") {
     auto self = co_await fs.engine().GetAttr(call.cred(), parent);
     if (self) co_await fs.files().Prepare(&*self, call.thread(), KernelFiles::Use::kLookup);
     if (!self) call.Fail(self.error());
-    else if (fs.NodeOf(parent) != node) call.Error(ESTALE);  // it has a new number since, and the kernel compares them
+    // The inode may have got a new node id since the handle was made, and the kernel requires the same id.
+    else if (fs.NodeOf(parent) != node) call.Error(ESTALE);
     else call.Entry(*self, {});
     co_return;
   }
@@ -141,12 +145,13 @@ Op Rmdir(MountFs& fs, Call call, InodeId parent, std::string name) {
   AnswerRemoved(fs, call, parent, name, attr);
 }
 
-// The kernel takes a cached name along when it is told of a rename. Then the lease on the directory must be held where
-// the name is now, or others could change it unheard of. False: it is not to be had.
+// Gets the lease on `parent` and checks that `name` there is `inode`. Returns false if that fails three times. After a
+// rename, the kernel moves a cached name to its new directory, and without that directory's lease, another client could
+// change the name unnoticed.
 Task<bool> Confirm(MountFs& fs, CredPtr cred, InodeId parent, std::string name, InodeId inode) {
   constexpr int kTries = 3;
   for (int i = 0; i < kTries; ++i) {
-    static_cast<void>(co_await fs.engine().GetAttr(*cred, parent));  // brings the lease
+    static_cast<void>(co_await fs.engine().GetAttr(*cred, parent));  // gets the directory's lease
     const NameLease lease(fs, parent);
     Result<client::Attr> now = co_await fs.engine().Lookup(*cred, parent, name);
     if (now && now->inode == inode && lease.Holds()) co_return true;
@@ -154,7 +159,8 @@ Task<bool> Confirm(MountFs& fs, CredPtr cred, InodeId parent, std::string name, 
   co_return false;
 }
 
-// A process that has lost its locks in the new directory would put outdated bytes in the place of its successor's.
+// Renames, but refuses to replace a file if the calling process has lost its locks in the target directory. It would
+// otherwise put outdated data in place of what the next lock holder has written.
 Task<Result<client::Engine::Renamed>> GuardedRename(MountFs& fs, Call& call, InodeId parent, const std::string& name,
                                                     InodeId new_parent, const std::string& new_name, uint32_t flags) {
   client::Cred cred = call.cred();

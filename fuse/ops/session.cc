@@ -20,13 +20,14 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr int kRequestsAtOnce = 16;     // read in one round of the loop
+constexpr int kRequestsAtOnce = 16;     // the most requests read one by one in an iteration of the event loop
 constexpr uint32_t kMinimumMinor = 32;  // Linux 5.10
-// Newer than the headers that Debian 12 compiles with.
+// These FUSE constants are newer than the kernel headers of Debian 12, so they are defined here.
 constexpr uint64_t kDirectIoAllowMmap = 1ull << 36, kHasResend = 1ull << 39, kUniqueResent = 1ull << 63;
 constexpr int kNotifyResend = 7;
 
-// Both requests begin like the one that libfuse takes them for; the handlers know what they were (Wire).
+// Opcodes that libfuse 3.14 doesn't know. Their requests begin like CREATE and GETATTR, so they are passed to libfuse
+// as those, and flags in Wire tell the handlers the difference.
 constexpr uint32_t kTmpfile = 51, kStatx = 52;
 
 void NoteInit(Wire& wire, const fuse_in_header* in) {
@@ -38,7 +39,7 @@ void NoteInit(Wire& wire, const fuse_in_header* in) {
   if (init->flags & FUSE_INIT_EXT) wire.init_flags |= uint64_t{init->flags2} << 32;
 }
 
-// Before libfuse sees a request.
+// Prepares a request for libfuse: rewrites the opcodes that it doesn't know, and records the request's details in Wire.
 void Translate(MountFs& fs, fuse_in_header* in, bool repeated) {
   Wire& wire = fs.wire();
   wire.tmpfile = in->opcode == kTmpfile;
@@ -56,8 +57,9 @@ void NoteAnswer(MountFs& fs, uint64_t unique) {
   else fs.loop().Post([&fs, unique] { fs.unanswered().Answered(unique); });
 }
 
-// These two stand between libfuse 3.14 and the descriptor, for what it doesn't know: they set flags in the answer to
-// INIT, above all HANDLE_KILLPRIV_V2, without which the kernel asks for security.capability before every write(2).
+// ReceiveRequest and WriteAnswer do libfuse's I/O on /dev/fuse, to add what libfuse 3.14 lacks. In particular they set
+// more flags in the answer to INIT, above all HANDLE_KILLPRIV_V2, without which the kernel asks for security.capability
+// before every write(2).
 ssize_t ReceiveRequest(int fd, void* buffer, size_t size, void* data) {
   MountFs& fs = *static_cast<MountFs*>(data);
   Record landing = fs.unanswered().NewLanding();
@@ -76,9 +78,10 @@ ssize_t WriteAnswer(int fd, iovec* parts, int count, void* data) {
   const auto& header = *static_cast<const fuse_out_header*>(parts[0].iov_base);
   if (wire.init_unique && count == 2 && header.unique == wire.init_unique) {
     auto* out = static_cast<fuse_init_out*>(parts[1].iov_base);
-    // Before 3.17, libfuse drops PARALLEL_DIROPS from what is wanted.
+    // Set PARALLEL_DIROPS here too, because libfuse before 3.17 drops it from the wanted flags.
     uint64_t more = wire.init_flags & (FUSE_HANDLE_KILLPRIV_V2 | FUSE_PARALLEL_DIROPS | kDirectIoAllowMmap);
-    // Likewise its predecessor. With neither, Linux 5.10 clears set-id bits by a chmod that only the owner may make.
+    // Fall back on HANDLE_KILLPRIV, which libfuse also drops. With neither flag, Linux 5.10 clears set-id bits with a
+    // chmod, which only the file's owner may do.
     if (!(more & FUSE_HANDLE_KILLPRIV_V2)) more |= wire.init_flags & FUSE_HANDLE_KILLPRIV;
     out->flags |= static_cast<uint32_t>(more);
     if (wire.init_flags & FUSE_INIT_EXT) {
@@ -88,10 +91,11 @@ ssize_t WriteAnswer(int fd, iovec* parts, int count, void* data) {
     wire.answer_flags = out->flags | uint64_t{out->flags2} << 32;
     wire.init_unique = 0;
     wire.ready = true;
-    if (wire.resent) return header.len;  // the kernel has had its answer
+    if (wire.resent) return header.len;  // an earlier worker process has already answered this INIT
   }
   ssize_t n = writev(fd, parts, count);
-  // Every answer goes as a whole or not at all; ENOENT: the request is gone (its caller was killed).
+  // Mark the request as answered even if writev failed. An answer is written whole or not at all, and ENOENT means that
+  // the request is gone because its caller was killed.
   if (fs.unanswered().enabled()) {
     const int error = errno;
     NoteAnswer(fs, header.unique);
@@ -100,7 +104,7 @@ ssize_t WriteAnswer(int fd, iovec* parts, int count, void* data) {
   return n;
 }
 
-// Commas and backslashes inside a word of -o.
+// Escapes the commas and backslashes in `word`, for use inside a mount option.
 std::string Escape(std::string_view word) {
   std::string out;
   for (char c : word) {
@@ -138,7 +142,7 @@ void InitHandler(void* data, fuse_conn_info* connection) {
                        FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_IOCTL_DIR | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS |
                        FUSE_CAP_ASYNC_DIO | FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK | FUSE_CAP_CACHE_SYMLINKS);
 #ifdef FUSE_CAP_OVER_IO_URING
-  // libfuse 3.18 would call the handlers on threads of its own, if the environment has FUSE_URING_ENABLE.
+  // Turn io_uring off, or libfuse 3.18 would call the handlers on its own threads if FUSE_URING_ENABLE is set.
   connection->want &= ~static_cast<unsigned>(FUSE_CAP_OVER_IO_URING);
 #endif
   connection->max_write = kMaxIo;
@@ -166,7 +170,7 @@ Status FuseSession::Mount(Callback on_ready, Callback on_end, Descriptor fuse) {
   session_ = fuse_session_new(&args, &MountFs::Operations(), sizeof(fuse_lowlevel_ops), &fs_);
   fuse_opt_free_args(&args);
   if (!session_) return Fail(ErrorCode::kInternal, "libfuse refused the mount options '" + words + "'");
-  // A "mount point" of this form is a descriptor that libfuse takes as it is.
+  // Given "/dev/fd/N" as the mount point, libfuse uses that already mounted /dev/fuse descriptor instead of mounting.
   const std::string place = fuse ? "/dev/fd/" + std::to_string(fuse.Release()) : options.mountpoint;
   if (fuse_session_mount(session_, place.c_str()) != 0) {
     std::string why = "cannot mount on " + options.mountpoint;
@@ -254,7 +258,7 @@ void FuseSession::Dispatch(Buffer request, bool repeated) {
   wire.buffer.swap(request);
 }
 
-// False: no request was waiting.
+// Reads several requests in parallel and dispatches them. Returns false if no request was waiting.
 bool FuseSession::ServeBatch() {
   std::vector<Buffer> batch = reader_.ReadBatch(fd_);
   in_batches_ = std::ranges::count_if(batch, [this](const Buffer& one) { return reader_.Suits(one.size()); }) > 1;
@@ -268,7 +272,7 @@ bool FuseSession::Serve() {
   Wire& wire = fs_.wire();
   bool worked = false;
   for (int i = 0; i < kRequestsAtOnce && !in_batches_; ++i) {
-    // A large write's bytes stay in this buffer until the engine is done with them.
+    // The engine may still hold a large write's bytes in this buffer. If so, use a new buffer.
     if (wire.buffer.empty() || !wire.buffer.unique()) wire.buffer = fs_.engine().options().journal->NewBuffer();
     fuse_buf request{};
     request.mem = wire.buffer.mutable_data();
@@ -280,7 +284,9 @@ bool FuseSession::Serve() {
       return true;
     }
     worked = true;
-    if (reader_.Suits(wire.size)) {  // a single writer has only one request at a time
+    // Switch to reading in parallel only if large requests come from different threads, since a single writer has only
+    // one request at a time.
+    if (reader_.Suits(wire.size)) {
       const uint32_t writer = static_cast<const fuse_in_header*>(request.mem)->pid;
       in_batches_ = std::exchange(last_writer_, writer) != writer;
     }
@@ -305,10 +311,11 @@ void FuseSession::Cut(const std::string& device) {
   ended_ = true;
   fs_.queue().Stop();
   if (fd_ < 0) return;
-  // A thread that is in the kernel to drop pages keeps the descriptor, and waits for requests that nobody answers from
-  // now on.
+  // Abort the FUSE connection, since closing the descriptor may not end it. A thread that is invalidating pages in the
+  // kernel keeps the descriptor open, and waits for requests that will no longer be answered.
   if (!device.empty()) AbortConnection(device, fs_.options().mountpoint, fd_);
-  // The number must stay taken: requests still under way will write their answers to it.
+  // Replace the descriptor with /dev/null instead of closing it, since requests in progress will still write their
+  // answers to that number.
   int null = open("/dev/null", O_RDWR | O_CLOEXEC);
   if (null >= 0) {
     dup3(null, fd_, O_CLOEXEC);

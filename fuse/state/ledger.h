@@ -41,7 +41,7 @@ struct MountFacts {
   std::string mountpoint, subdir, device, cluster;
   std::string init;      // the kernel's INIT request
   std::string flags;     // the mount's kernel options that change what programs may do (see KernelFlags)
-  std::string key;       // the cluster key in use, in the format of a key file
+  std::string key;       // the cluster or client key in use, in the format of a key file
   bool shared = false;   // several mount points can share this file system (sharing.h)
   bool has_top = false;  // the FUSE root has one subdirectory, which is mounted in its place (see attach.h)
 };

@@ -1,5 +1,5 @@
-// PinSuspects: limits the cost of searching /proc for pinned files (in use via O_PATH) by choosing the processes to
-// search.
+// PinSuspects: limits the cost of searching /proc for pinned files (in use via O_PATH or a bind mount) by choosing the
+// processes to search.
 #pragma once
 
 #include <algorithm>
@@ -15,11 +15,11 @@
 
 namespace shoal::fuse {
 
-// Chooses which processes to search in /proc for pinned files (files held by an O_PATH descriptor). Searching all
-// processes takes milliseconds, and searching a few takes microseconds. Each of the two kinds of search has a budget of
-// 1% of a CPU. While the budget for full searches is spent, a search covers only the "suspects": threads that have
-// recently used the mount, and recently started processes. "Holders", the processes that have recently pinned a file,
-// are searched even when both budgets are spent.
+// Chooses which processes to search in /proc for pinned files (held by an O_PATH descriptor or a bind mount). Searching
+// all processes takes milliseconds, and searching a few takes microseconds. Each of the two kinds of search has a
+// budget of 1% of a CPU. While the budget for full searches is spent, a search covers only the "suspects": threads that
+// have recently used the mount, and recently started processes. "Holders", the processes recently found with a new
+// O_PATH descriptor, are searched even when both budgets are spent.
 //
 // Owner: PinnedFiles. Reports no errors.
 class PinSuspects {

@@ -1,4 +1,4 @@
-// The attributes of inodes that have lost their last name, or may have.
+// Removed: the last attributes of inodes that have been deleted, or may have been.
 #pragma once
 
 #include <sys/stat.h>
@@ -12,10 +12,10 @@
 
 namespace shoal::fuse {
 
-// The metaserver forgets an inode with its last name unless a session has it open, and the kernel never says so of
-// working directories, pipes, sockets and devices: it may still hold one, and a local file system would go on telling
-// its attributes. So they are kept here until the kernel forgets the inode. Owner: MountFs.
-// On the mount's loop. No errors.
+// Keeps the attributes of deleted inodes until the kernel forgets them, so that stat(2) keeps working as on a local
+// file system. The metaserver forgets an inode with its last name unless a client has it open. But the kernel can hold
+// a working directory, pipe, socket or device without telling the mount of an open. Owner: MountFs; runs on the mount's
+// event loop.
 class Removed {
  public:
   explicit Removed(Ledger& ledger) : ledger_(ledger) {}
@@ -36,17 +36,19 @@ class Removed {
     }
   }
 
-  // After a name was taken away; `left` is what remains of its inode.
+  // Call this after removing a name. Keeps `left`, the inode's resulting attributes, if that was its last name.
   void Lost(const client::Attr& left) {
     if (left.inode && left.nlink == 0) Keep(left);
   }
-  // Others may take it away from now on: `last` is how it was, but for the time of that.
+  // Keeps the attributes `last` in case another client deletes the inode, which it may do from now on. They are stored
+  // as after a deletion at `now_ns`.
   void MayBeLost(client::Attr last, int64_t now_ns) {
     last.nlink = 0;
     last.ctime_ns = std::max(last.ctime_ns, now_ns);
     Keep(last);
   }
-  // What is gone is changed by who still has it open: nobody else will see it. Null: not known.
+  // Applies `change` to the kept attributes of a deleted inode, and returns them. Only this mount sees the result.
+  // Returns null if the inode is unknown here, or `change` sets the size.
   const client::Attr* Change(InodeId inode, const client::AttrChange& change, int64_t now_ns) {
     auto at = left_.find(inode);
     if (at == left_.end() || change.size) return nullptr;
@@ -61,7 +63,7 @@ class Removed {
     return &attr;
   }
   void Forgotten(InodeId inode) { left_.erase(inode); }
-  // Of an inode that is gone. Null: not known.
+  // Returns the kept attributes of a deleted inode, or null if there are none.
   const client::Attr* Find(InodeId inode) const {
     auto at = left_.find(inode);
     return at == left_.end() ? nullptr : &at->second.attr;

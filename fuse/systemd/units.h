@@ -1,6 +1,6 @@
 // Integrates root's mounts with systemd, so that they are unmounted in the right order at shutdown
-// (docs/internals/shutdown.md). For other users or without systemd, these functions do nothing. They never make a mount
-// fail; problems are warnings on standard error.
+// (docs/internals/shutdown.md). For other users or without systemd, these functions change nothing; only PrepareOrder
+// leaves that check to its caller. They never make a mount fail; problems are warnings on standard error.
 #pragma once
 
 #include <sys/types.h>
