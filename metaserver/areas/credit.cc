@@ -31,7 +31,7 @@ uint64_t Less(uint64_t amount, uint64_t taken) { return amount - std::min(amount
 uint64_t Growth(int64_t change) { return static_cast<uint64_t>(std::max<int64_t>(change, 0)); }
 
 // Returns whether the caller may exceed the quota of directory `area`. The request must ask for that (`overdraft`), and
-// the caller must be able to raise the quota anyway: if its key is confined to a subtree, the directory must lie
+// the caller's key must be one that may change the quota: if it is confined to a subtree, the directory must lie
 // strictly below that subtree's root.
 Result<bool> MayOverdraw(View& view, const pb::Caller& caller, InodeId area) {
   if (!caller.overdraft() || area.value == caller.root()) return false;

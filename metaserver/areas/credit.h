@@ -12,8 +12,8 @@ namespace shoal::meta {
 class Mode;
 
 // Enforces quotas. Clients acknowledge creates and writes before the metaserver hears of them, and pay with *credit*: a
-// share of the free quota that the metaserver has granted in advance. Usage plus credit never exceeds a limit. Credit
-// is recalled before a request is refused for lack of it, so a refusal is exact.
+// share of the free quota that the metaserver has granted in advance. Credit is granted only if usage plus all credit
+// then stays within the limits. Credit is recalled before a request is refused for lack of it, so a refusal is exact.
 //
 // Credit is booked per account: a whole quota, or one user or group in it. A grant must fit into each quota above the
 // file. Where owners have limits, it must also fit into the accounts of the file's user and group, and is then valid
@@ -21,16 +21,17 @@ class Mode;
 //
 // The ledger knows only an upper bound on a client's credit. For a whole quota, the bound falls as the client's changes
 // arrive; for all accounts, it is zero after a recall. Kept in memory only. Owner: AreaService; runs on the namespace
-// thread. Errors: kQuota.
+// thread. A refusal is kQuota, or kNoSpace for a client that is too old to know quotas.
 class CreditLedger {
  public:
   CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients, const AreaTable& areas,
                Mode& mode, Metrics& metrics);
   void Register();
 
-  // Checks an operation's usage `changes` against the quotas. Refuses the operation if it exceeds a limit, unless the
-  // client has covered it with a share of the quota that was granted in advance (credit). Runs at the end of every
-  // operation.
+  // Checks an operation's usage `changes` against the quotas. Refuses the operation if it exceeds a limit, with
+  // exceptions such as growth that the client has paid with a share of the quota granted in advance (credit), a chown
+  // by root, and a request that may overdraw (Caller.overdraft). Runs at the end of each operation that changes
+  // something.
   Status Charge(View& view, std::vector<UsageChange> changes);
   // Tells all clients that the quotas have changed, and recalls the shares of free quota (credit) that they hold.
   // `quota` is the id of a new quota, or 0 if one was removed. Until a client answers, part of the new quota is

@@ -18,8 +18,8 @@ class FirstCount {
   FirstCount(Background& background, Driver& driver, Commit& commit, const AreaTable& areas, leveldb::DB* db)
       : background_(background), driver_(driver), commit_(commit), areas_(areas), db_(db) {}
 
-  // Counts the quota's usage if necessary, and returns once the quota is counted or removed. Errors: kIo, kCorrupt;
-  // kNotReady when the metaserver stops.
+  // Counts the quota's usage if necessary, and returns once the quota is counted or removed. Fails with the database's
+  // read or write errors, and with kNotReady when the metaserver stops.
   Task<Status> Count(uint64_t quota);
   // Finishes the initial usage count of every quota that lacks one, also if no request is waiting for it.
   Task<Status> CountAll();

@@ -14,8 +14,8 @@ namespace {
 
 constexpr Duration kBetweenChores = 250ms, kAfterFailedChore = 10s;
 // Margin in bytes for each connected client whose version predates quotas. When a quota has less free space than the
-// sum of these margins, such clients are told to stop buffering writes. The margin exceeds what one client can write
-// before that message arrives.
+// sum of these margins, such clients are told to stop buffering writes. The margin is meant to cover what one client
+// writes before that message arrives.
 constexpr uint64_t kNearQuota = 512 << 20;
 
 }  // namespace

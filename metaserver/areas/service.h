@@ -12,9 +12,9 @@
 
 namespace shoal::meta {
 
-// Adds a final step to every operation, which updates quota usage and saves the old records that snapshots need. Also
-// answers the requests in areas.proto except CLONE_RANGE, and runs their background tasks. Owner: Core; runs on the
-// namespace thread.
+// Adds a final step to every operation that changes metadata, which updates quota usage and saves the old records that
+// snapshots need. Also answers the requests about trash, quotas and snapshots, and runs their background tasks. Owner:
+// Core; runs on the namespace thread.
 class AreaService final : public Component {
  public:
   AreaService(const Environment& env, const Namespace& ns, FileSystem& file_system, const Primacy* primacy,

@@ -28,8 +28,8 @@ constexpr size_t kSnapshotsInOnePause = 256;
 // client is slow to pause while other snapshots wait, the attempt ends after kShortTurn. It gets kLongTurn if the
 // request has waited long, or if the other snapshots are stalled too.
 constexpr Duration kShortTurn = 500ms, kLongTurn = 10s;
-// A snapshot request that has waited this long gets one longer attempt (kLongTurn) to pause the writing clients. By
-// then, the session of an unresponsive client has expired.
+// A snapshot request that has waited this long gets one longer attempt (kLongTurn) to pause the writing clients. With
+// the default session timeout (30 s), the session of an unresponsive client has expired by then.
 constexpr Duration kStarving = 40s;
 
 // Returns `error` as it should be sent to the client. kTimeout and kUnavailable become kBusy, because clients would

@@ -15,9 +15,9 @@ namespace shoal::meta {
 Status CheckSnapshotName(const AreaTable& areas, InodeId area, const std::string& name);
 
 // Takes snapshots. A snapshot is recorded while clients pause their writes, and becomes visible only after the
-// chunkservers have synced its data, so that a power cut can't change it. Concurrent requests share one pause. If a
-// client stalls the pause for one directory, that request is deferred and retried between the pauses for other
-// requests. Owner: AreaService; namespace thread.
+// chunkservers have synced its data, so that a power cut can't change it. Concurrent requests for different directories
+// can share one pause. If a client stalls the pause for one directory, that request is deferred and retried between the
+// pauses for other requests. Owner: AreaService; namespace thread.
 class SnapshotMaker {
  public:
   // A request for one snapshot.

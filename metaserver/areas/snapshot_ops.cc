@@ -35,8 +35,8 @@ Result<uint64_t> SnapshotNamed(View& view, const std::vector<const Area*>& areas
   return 0;
 }
 
-// Returns the directories with snapshots that may contain the inode that `viewers` describes, nearest ancestor first.
-// Omits directories outside the subtree to which the caller is confined.
+// Returns the directories with snapshots that may contain the inode that `viewers` describes, in the order of
+// `viewers.ranges()`. Omits directories outside the subtree to which the caller is confined.
 Result<std::vector<const Area*>> AreasOf(View& view, const Viewers& viewers) {
   std::vector<InodeId> ids;
   for (const Viewers::Range& range : viewers.ranges()) ids.push_back(range.area);

@@ -35,7 +35,7 @@ bool IsOnWay(std::string_view a, std::string_view b) {
 // The location of a directory from which trash entries were removed.
 struct TrashPlace {
   bool below = false;     // this directory is in the tree that the request lists
-  bool visible = false;   // the caller may list this directory
+  bool visible = false;   // the caller may list this directory and its ancestors in the requested tree
   bool stranded = false;  // a removed ancestor is no longer in the trash, so no path leads here
   InodeId live;           // the directory itself, or its nearest ancestor that is not removed
   std::string rest;       // the path from `live` to the directory, with a "/" before each name
@@ -98,8 +98,9 @@ class TrashPage {
   Key next;  // where the next page starts; empty if this is the last
 
  private:
-  // Returns the first directory with an id of at least `from` that has a non-empty trash and is above or below the
-  // requested directory (anywhere, with `everywhere`). Returns 0 if there is none.
+  // Returns the first directory with an id of at least `from` that has a non-empty trash, or 0 if there is none. Unless
+  // `everywhere` is set, it must be above or below the requested directory, or have no path to it any more. Skips
+  // directories that are neither above the requested one nor in the subtree to which the caller is confined.
   Result<InodeId> NextArea(View& view, InodeId from, bool everywhere) {
     TRY(NeedDirectory(ns_, view, top_, 0));
     TRY(ns_.leases.ReadNames(view, SessionId(caller_.session()), top_));

@@ -19,11 +19,11 @@ Status RestoreDirectory(const Namespace& ns, View& view, const pb::UndeleteReque
 // Links an inode that has no names left into `parent` as `name`. Runs inside an operation, which must have read the
 // inode and checked the new name with PrepareNew.
 Status NameAgain(View& view, InodeId id, InodeId parent, std::string_view name);
-// Checks that the caller may undelete `name`, which requires the permissions to remove it from its old directory. Runs
-// inside an operation.
+// Checks that the caller may undelete `name`. The caller needs the permissions to remove it from its old directory, and
+// must have been able to reach it when it was removed. Runs inside an operation.
 Status CheckMayUndelete(View& view, const pb::Caller& caller, const pb::RemovedName& name, InodeId id);
 // Checks that the view's caller may undelete inode `id` into a directory other than its old one, `from`. This requires
-// the same permissions as a rename out of `from`.
+// the permissions for a rename out of `from`, except that a directory's owner needs no write permission on it.
 Status CheckMayMoveOut(View& view, InodeId from, InodeId id);
 
 inline Key KeyOf(const pb::TrashId& id) {

@@ -47,7 +47,9 @@ void BackupOps::Arm() {
   });
 }
 
-// For the CopyOnWrite of the standbys. No backup waits for this, as one is needed most when the database is in trouble.
+// Stores the start time of the last manual backup in the database. A standby that takes over then knows to keep the
+// chunks that the backup refers to (CopyOnWrite). No backup waits for this, because backups are needed most when the
+// database is in trouble.
 Task<void> BackupOps::RecordBackup() {
   const int64_t began_ns = marks_.manual_ns;
   if (began_ns == recorded_ns_ || std::exchange(recording_, true)) co_return;
@@ -65,7 +67,8 @@ Task<void> BackupOps::RecordBackup() {
 Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest& request,
                                     pb::MetaBackupOpenResponse& response) {
   auto newest = [&] { response.set_newest_file(NewestFile(*env_.options.files.files, log_.dir())); };
-  co_await pool_.Await(env_.loop, newest);  // before the snapshot: that has all that is in these files
+  // Do this before taking the snapshot, so that the snapshot has everything in the files up to that one.
+  co_await pool_.Await(env_.loop, newest);
   response.set_follows(request.can_follow() && primacy_);
   if (response.follows()) co_return TxnId();
   if (held_.size() >= kMaxHeld) {
@@ -105,7 +108,7 @@ Task<Result<TxnId>> BackupOps::Read(CallInfo, const pb::MetaBackupReadRequest& r
         ErrorCode::kNotFound,
         "this backup was cancelled, as the metaserver was restarted or nothing was read for a minute: start it again");
   }
-  Held& held = it->second;  // stays while it is being read
+  Held& held = it->second;  // the entry is not erased while `reading` > 0
   ++held.reading;
   Result<pb::MetaBackupReadResponse> read;
   auto next = [&] { read = ReadBackupPiece(db_, held.snapshot.get(), request.after()); };

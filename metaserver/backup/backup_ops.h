@@ -1,4 +1,5 @@
-// META_BACKUP_OPEN, META_BACKUP_READ, META_BACKUP_CLOSE: a consistent copy of the state while it is served.
+// Handlers of META_BACKUP_OPEN, META_BACKUP_READ and META_BACKUP_CLOSE, with which a client copies the metadata
+// consistently while the metaserver keeps serving.
 #pragma once
 
 #include <map>
@@ -17,10 +18,10 @@ class Backups;
 class LogTracker;
 struct BackupMarks;
 
-// Holds LevelDB snapshots for those who read them, a few at a time; one that nobody has read from for a minute is given
-// up. Reading is done on the pool's thread, in pieces of about a megabyte, each by its first key: a piece can be asked
-// for again. Nothing waits for it. A member that follows the log needs no snapshot (standby/state_copy.h). Namespace
-// thread; owner: Core.
+// Keeps a LevelDB snapshot for each running backup, up to eight, and releases one that has not been read for a minute.
+// Clients read a snapshot in pieces of about 1 MiB. Each request names the key after which to start, so it can be
+// repeated. The reads run on a thread pool and block no other operation. A standby that follows the log while it copies
+// keeps no snapshot here (standby/state_copy.h). Namespace thread; owner: Core.
 class BackupOps final : public Component, CoreContext {
  public:
   BackupOps(const CoreContext& context, leveldb::DB* db, const LogTracker& log, WorkQueue& pool, Backups& backups);
@@ -33,7 +34,7 @@ class BackupOps final : public Component, CoreContext {
     const HeldSnapshot snapshot;
     SteadyTime used = std::chrono::steady_clock::now();
     int reading = 0;
-    Status noted;  // NoteManualBackup
+    Status noted;  // the result of NoteManualBackup, which records the backup's start in the data directory
   };
   Task<Result<TxnId>> Open(CallInfo info, const pb::MetaBackupOpenRequest& request,
                            pb::MetaBackupOpenResponse& response);
@@ -50,7 +51,7 @@ class BackupOps final : public Component, CoreContext {
   WorkQueue& pool_;
   Backups& backups_;
   BackupMarks& marks_;
-  int64_t recorded_ns_ = 0;  // the last `marks_.manual_ns` that the database is known to have
+  int64_t recorded_ns_ = 0;  // the last `marks_.manual_ns` (start of a manual backup) stored in the database
   bool recording_ = false;
   std::map<uint64_t, Held> held_;
   std::unique_ptr<EventLoop::Timer> timer_;

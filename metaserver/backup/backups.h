@@ -31,8 +31,8 @@ class LogTracker;
 // or incrementally with TableBackups. Retries soon after a failure. Deletes the oldest of its own backups, which it
 // recognizes by name, header and cluster; but never the newest, and none before a new one is complete.
 //
-// A dedicated thread does the work, and sleeps half of the time. Owner: Core. Call Start and Stop on a thread without
-// an event loop, and the other methods on any thread.
+// A dedicated thread does the work, and sleeps about half of the time while it writes a backup. Owner: Core. Call Start
+// and Stop on a thread without an event loop, and the other methods on any thread.
 class Backups {
  public:
   Backups(const Environment& env, Journal& journal, Database& database);

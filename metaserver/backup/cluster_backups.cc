@@ -204,8 +204,8 @@ Task<void> ClusterBackups::Round() {
   Note(made);
   const Duration every = every_ == Duration{} ? kClusterBackupMargin : every_;
   retry_ = made ? Duration{} : std::min({2 * retry_ + kServersSettle, kClusterBackupMargin, every});
-  // Pause at least as long as this round took, so that backups run at most half of the time, however large the metadata
-  // is.
+  // Pause at least as long as this round took, so that periodic backups run at most half of the time, however large the
+  // metadata is.
   next_ = begun + std::max<Duration>(made ? every : retry_, 2 * (Now() - begun));
   ++rounds_;
   running_ = false;

@@ -19,8 +19,7 @@ struct FoundBackup {
   uint64_t bytes = 0;
 };
 
-// Returns the file name for an automatic backup. The names sort by cluster and time, and are distinct from those of
-// manual backups.
+// Returns the file name for an automatic backup. The names sort by cluster and time.
 std::string AutomaticName(const BackupHeader& header);
 
 // Returns the automatic backups in `dir`, oldest first. A backup counts if its header says it is automatic and it has

@@ -11,8 +11,8 @@ class DB;
 
 namespace shoal::meta {
 
-// What a restore loses: names that were created or pointed to another inode after the backup, and files that grew after
-// it.
+// The names and file sizes that a restore loses: names that were created or pointed to another inode after the backup,
+// and files that grew after it.
 struct Lacking {
   // One affected file. `path` is relative to the root of the file system, without a leading "/".
   struct File {

@@ -115,8 +115,8 @@ std::unexpected<Error> PinnedTables::OfDatabase(const Error& error) {
   return Fail(error);
 }
 
-// The header is built from the records whose keys contain no number. Those sort first, so only the start of the
-// database is read.
+// The header is built from a few records whose keys contain no number and sort first. So only the start of the database
+// is read.
 Result<BackupHeader> PinnedTables::Header(int64_t time_ns, const std::string& copies) const {
   BackupIndex front{.tables = index_.tables};
   for (const auto& record : index_.recent) {

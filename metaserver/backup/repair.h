@@ -31,9 +31,10 @@ struct RepairResult {
 // table was written has that table's content, and later writes are in other files. The new database continues the file
 // numbering. Sessions and the incarnation (restore count) are kept, so mounts keep working. Blocks; any thread.
 //
-// On an error nothing is changed: kBusy (a metaserver is running there), kStale (the backup is older than a damaged
-// table, or predates a restore), kWrongCluster, kNotSupported (a newer format or feature), kCorrupt (the backup, or too
-// much of the database, is damaged).
+// Refuses, leaving the database unchanged, with: kBusy (a metaserver is running there), kNotPermitted (it has
+// standbys), kNotFound (no metadata), kStale (the backup is older than a damaged table, or predates a restore),
+// kWrongCluster, kNotSupported (a newer format or feature), kCorrupt (the backup, or too much of the database, is
+// damaged). Also fails with I/O errors.
 Result<RepairResult> Repair(const RepairOptions& options);
 
 }  // namespace shoal::meta

@@ -31,7 +31,8 @@ struct WrittenBackup {
   BackupTrailer trailer;
 };
 
-// Writes a backup to `path`. On failure, leaves no file there; BackupWriter lists the errors. Blocks.
+// Writes a backup to `path`. Fails with the errors of `source` or of BackupWriter, and then leaves no unfinished file
+// there. Blocks.
 Result<WrittenBackup> WriteBackup(Files& files, const std::string& path, const BackupSource& source);
 
 // Reads up to about a megabyte of the records after the key `after` from a LevelDB snapshot. Blocks.

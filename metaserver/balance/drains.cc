@@ -19,7 +19,7 @@ bool DrainsFailedDisk(const ServerEntry& server) {
 uint64_t Drains::LeftOn(const ServerEntry& server, const DiskState& disk) const {
   if (!server.marks.draining_disks.contains(disk.path)) return 0;
   // The server learns of the drain from a heartbeat reply, and may add replicas until then. So don't report the
-  // directory as empty before its second heartbeat.
+  // directory as empty before the server's second heartbeat since the drain began.
   if (server.heartbeats < 2) return std::max<uint64_t>(1, disk.replicas);
   if (!disk.failed) return disk.replicas;
   const auto counted = dependents_.find(server.id);

@@ -13,9 +13,9 @@
 
 namespace shoal::meta {
 
-// Submits replica moves to the TransferScheduler in plan order, a few hundred per server at a time. In the scheduler,
-// each move waits only for its own source and target. A move whose chunk is being repaired is skipped. Owner: the
-// Mover.
+// Submits replica moves to the TransferScheduler in plan order, a limited number at a time. In the scheduler, each move
+// waits for its own source and target, not for the moves of other servers. A move whose chunk is being repaired is
+// skipped. Owner: the Mover.
 class MoveQueue {
  public:
   // The bytes and chunks that moves bring to a server and take from it.
@@ -51,8 +51,8 @@ class MoveQueue {
   const Amount& moved() const { return moved_; }  // the total moved since this queue was created
   // Returns the recent speed in bytes per second, or 0 if idle or not yet measured.
   double speed() const { return idle() ? 0 : byte_speed_.value().value_or(0); }
-  // Returns the estimated seconds until all moves are done, as of the last Look. Until measured() is true, the estimate
-  // uses assumed disk speeds.
+  // Returns the estimated seconds until all moves are done, as of the last Look or Take. Until measured() is true, the
+  // estimate uses the configured rate or assumed disk speeds.
   double TimeLeft() const { return seconds_left_; }
   double TimeLeft(ServerId server) const;
   bool measured() const { return work_speed_.value() && byte_speed_.value(); }

@@ -11,8 +11,8 @@
 namespace shoal::meta {
 
 // Asks for a balancing plan when a chunk is placed on too few racks or hosts. That happens when a server is briefly
-// down or a client can't reach it, and the balancer would notice neither. A plan reads all chunks, so the delay between
-// plans grows while they find nothing to move. Namespace thread; owner: Balancer.
+// down or a client can't reach it, and the balancer would notice neither. A plan may read all chunks, so the delay
+// between plans grows while they find nothing to move. Namespace thread; owner: Balancer.
 class SpreadWatch : public RecordWatcher {
  public:
   explicit SpreadWatch(const Chunkservers& servers) : servers_(servers) {}
@@ -32,8 +32,8 @@ class SpreadWatch : public RecordWatcher {
   // Sets the numbers of racks and hosts that accept replicas or are expected to return.
   void Expect(Chunkservers::Domains domains) { expected_ = domains; }
   bool IsDue(SteadyTime now) const { return noticed_ && now >= not_before_; }
-  // Call when the balancer starts to read the chunks for a plan. Clears this object's request for a plan, and lengthens
-  // the delay before it may request another.
+  // Call when the balancer starts a plan that this object has asked for (IsDue). Clears the request, and lengthens the
+  // delay before this object may request another plan.
   void Take(SteadyTime now) {
     noticed_ = false;
     pause_ = kPauses.After(pause_);

@@ -1,6 +1,6 @@
-// Checks the records of areas (directories with a trash, quota, snapshots or change feed) and of their snapshots. Each
-// area record must belong to a directory with the flag `is_area`, and the cluster record must list the features that
-// the area uses.
+// Checks the records of areas (directories with a trash, quota, snapshots or change feed) and of their snapshots. An
+// area record must belong to a directory with the flag `is_area`, unless it only keeps the trash of a deleted
+// directory. The cluster record must list the features that the area uses.
 #include <fmt/format.h>
 #include <sys/stat.h>
 

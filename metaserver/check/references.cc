@@ -1,5 +1,5 @@
 // Checks shared chunks: the reference count must equal the number of extents, in files and snapshots, that use the
-// chunk, and each extent of a live file must have a back-reference.
+// chunk, and each back-reference must match an extent of a live file. Also checks the records of unfinished copies.
 #include <fmt/format.h>
 
 #include "metaserver/check/invariants.h"

@@ -1,8 +1,8 @@
 // Checks that snapshots are complete: each name has its inode, and each inode has as many entries, extents and xattrs
 // as it says.
 //
-// All snapshots are walked at once, so a record is read once however many of them contain it. Only a tree that was
-// moved between snapshots may be read again.
+// All snapshots are walked at once, so an inode is usually visited once however many of them contain it. A tree that
+// was moved between snapshots, or a file with several names, may be visited again.
 #include <fmt/format.h>
 #include <sys/stat.h>
 

@@ -59,7 +59,7 @@ class ChunkRecords {
   // Stores a WorkRecord, which tells the repairer that the chunk may lack copies.
   void PutWork(View& view, ChunkId chunk);
   // Stores an order to delete one replica, which is carried out once the order is durable. `was_member`: the replica
-  // was excluded from a chunk that still exists, so its file is kept until the chunk has another copy in its place.
+  // was excluded from a chunk that still exists, so its file is kept while the chunk may need it (retention.h).
   // `for_backup`: the current metadata backup on the chunkservers may refer to the replica, so the deletion waits for
   // the next backup.
   void PutDrop(View& view, ChunkId chunk, const pb::ReplicaRecord& replica, uint32_t version, bool was_member = false,

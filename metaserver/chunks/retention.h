@@ -31,7 +31,8 @@ enum class Retention : uint8_t {
 };
 
 // Decides the fate of a replica or part that was removed from a chunk that still exists; no other code decides such
-// deletions. It is deleted when the chunk has the wanted number of good ones. With fewer, it is deleted only if its
+// deletions. It is not deleted while the chunk has lost blocks, or if it may be newer than the restored metadata.
+// Otherwise it is deleted when the chunk has the wanted number of good ones. With fewer, it is deleted only if its
 // server has a replacement or needs the space, and only if every block is readable without it.
 inline Retention DecideRetention(const RetentionFacts& facts) {
   if (facts.newer) return facts.current && facts.unexamined ? Retention::kRecall : Retention::kKeep;

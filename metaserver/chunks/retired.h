@@ -22,13 +22,14 @@ void AddRetired(pb::ChunkRecord* record, pb::ReplicaRecord piece);
 pb::ReplicaRecord* MutableRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record, InstanceId instance);
 void RemoveRetired(pb::ChunkRecord* record, InstanceId instance);
 
-// Returns whether the chunk has not been written since `retired` was removed from it.
+// Returns whether `retired` is known to have the chunk's current content, because the chunk has not been written since
+// `retired` was removed from it.
 bool IsCurrent(const Life& life, const pb::ChunkRecord& record, const pb::ReplicaRecord& retired);
 // Returns whether the replica `absentee` may have writes that the chunk lost in a metadata restore. It may if it missed
 // a recovery, and its server reports a `version` that dates from before the restore but is higher than the version
 // recorded for the replica.
 bool IsNewerThanRestored(const Life& life, const pb::ReplicaRecord& absentee, uint32_t version);
-// Returns `record.digest` if the chunk has not been written since it was computed, or else 0.
+// Returns `record.digest` if the chunk is known not to have been written since it was computed, or else 0.
 uint64_t KeptDigest(const Life& life, const pb::ChunkRecord& record);
 // Marks the chunk's retired replicas as outdated. Every operation that allows a write to the chunk must call this.
 void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record);

@@ -20,8 +20,8 @@ bool ChunkWriters::MayWrite(SessionId session, InodeId id) const {
 
 // A session that is late to reconnect after a metaserver restart stays a writer, since it may return and commit its
 // writes. It needs no fencing if the chunk's fencing token (`lease`) was issued since the restart, because writes with
-// older tokens are then refused. A new token is issued by a recovery, or with a write grant when no writer needs
-// fencing.
+// older tokens are then refused. A chunk gets a new token from a recovery or a conversion, or with a write grant when
+// no writer needs fencing.
 bool ChunkWriters::NeedsFence(const pb::ChunkRecord& record) const {
   const bool recovered = ids_.IsNew(IdAllocator::kLease, record.lease());
   return std::ranges::any_of(record.writers(), [&](uint64_t writer) {

@@ -75,7 +75,7 @@ bool Adopter::WantsReplica(const View& view, ServerId server, const pb::ReplicaR
   if (FindPiece(record, InstanceId(report.instance()))) return false;
   if (report.version() < record.version()) return false;
   // A replica with the record's version may be valid although the record does not list it: a repair may have made it
-  // after the backup, and repairs don't raise the version.
+  // after the backup, without raising the version.
   if (report.version() == record.version())
     return record.adopted() || (record.written() && !IsCoded(record) && !ReplicaOn(record, server));
   // The replica's version is above the record's, but not above `pending_version`, which a recovery has reserved. Refuse
@@ -95,8 +95,8 @@ Status Adopter::AdoptReplica(View& view, const pb::ReplicaRecord& replica, const
   }
   std::vector<pb::ReplicaRecord> replicas;
   for (const pb::ReplicaRecord& r : record->replicas()) {
-    // Keep the replicas on other servers, but clear `lagging_version`, the version at which a replica missed a
-    // recovery: they may lack writes that the newly added replica has.
+    // Keep the replicas on other servers, but clear their `lagging_version`. That field promises that a replica has
+    // every acknowledged write, and these may lack writes that the newly added replica has.
     if (r.server() != server.value) replicas.emplace_back(r).clear_lagging_version();
     if (r.server() != server.value || r.instance() == replica.instance()) continue;
     pb::ReplicaReport before;  // `r` is another replica on the same server; keep it on disk as outdated

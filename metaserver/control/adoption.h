@@ -18,9 +18,9 @@ class UnknownReplicas;
 //
 // The newest readable version wins, whether replicated or erasure-coded. Every replica of that version joins the chunk,
 // and a recovery makes them equal before any read or write. Parts of a newer version count only once k different ones
-// are found, as fewer may be left over from a failed conversion. Moves and repairs don't raise the version, so a
-// replica with the record's version joins the chunk, and a part with its version and coding can replace the part of the
-// same number.
+// are found, as fewer may be left over from a failed conversion. A repair, or the move of a part, need not raise the
+// version. So a replica with the record's version can join the chunk, and a part with its version and coding can
+// replace the part of the same number.
 //
 // Namespace thread; owner: ChunkService.
 class Adopter : ChunkContext {

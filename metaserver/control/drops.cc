@@ -23,15 +23,19 @@ namespace shoal::meta {
 namespace {
 
 const size_t kDropBatch = TestCap<size_t>(256);
-const size_t kDropsScanned = TestCap<size_t>(16384);    // to find a batch
-const size_t kLeastBatchedDrops = TestCap<size_t>(16);  // fewer are not worth waiting for a batch
+const size_t kDropsScanned = TestCap<size_t>(16384);    // the most records scanned to fill one batch
+const size_t kLeastBatchedDrops = TestCap<size_t>(16);  // fewer deletions are sent as single requests
 constexpr Duration kTimeout = 10s;
-constexpr Duration kDropPause = 500ms;                             // between two passes
-constexpr Duration kShortPause = 100ms;                            // where somebody waits for the room
-constexpr Duration kPausePerKept = 100us;                          // which are told every time
-constexpr Duration kPausePerSkipped = 5us, kPausePerServer = 5ms;  // keep the readers from scanning all the time
-constexpr Duration kRecallPause = 2s;                              // one that failed is tried again by the next pass
-constexpr Duration kRoomReported = 5s;                             // after a deletion
+constexpr Duration kDropPause = 500ms;   // pause between passes over a server's orders
+constexpr Duration kShortPause = 100ms;  // the pause if the server is nearly full
+// Pause per order that keeps its replica's file, since each pass sends those orders again.
+constexpr Duration kPausePerKept = 100us;
+// Pauses per order that a pass has skipped, and per server. They keep the database's reader threads from scanning all
+// the time.
+constexpr Duration kPausePerSkipped = 5us, kPausePerServer = 5ms;
+// The pause after a pass has begun to take replicas back into their chunks. If that fails, the next pass tries again.
+constexpr Duration kRecallPause = 2s;
+constexpr Duration kRoomReported = 5s;  // Time allowed after a deletion for the server to report the freed space.
 
 bool AllDisksWork(const ServerEntry* entry) { return entry && !entry->disks.empty() && !entry->HasFailedDisk(); }
 
@@ -54,7 +58,7 @@ void DropSender::Tick(bool replaying) {
   for (auto& [server, work] : pending_) {
     if (!work.noted || work.running) continue;
     const ServerEntry* entry = servers_.registry().Find(server);
-    const bool held = entry && entry->held;  // it waits for the orders
+    const bool held = entry && entry->held;  // the server can't serve until it has its orders, so pause less
     const bool rests = Now() - work.ended < (held ? std::min(work.pause, kDropPause) : work.pause);
     bool reachable = servers_.ConnectionOf(server.value) && !servers_.IsDead(server.value);
     if (rests || background_.stopping() || !reachable) continue;
@@ -86,7 +90,8 @@ Task<void> DropSender::Work(ServerId server) {
   pass.next = Key(KeyKind::kDrop, server.value);
   pass.held = entry && entry->held;
   pass.connection = servers_.ConnectionOf(server.value);
-  if (pass.held) co_await batches_.Pass();  // all may be released at once
+  // Many returning servers may get here together, so let only one continue per loop iteration.
+  if (pass.held) co_await batches_.Pass();
   if (pass.held && !members_.MayHave(server)) {
     pass.next = {};
     pass.left = true;
@@ -107,14 +112,17 @@ Task<void> DropSender::Work(ServerId server) {
     bad_.ServersChanged();
   }
   PerServer& work = pending_[server];
-  const bool again = !sent || pass.left || !pass.next.empty();  // while it lives, or when it is back
+  // If orders remain, make another pass: after a pause, or when the server is back.
+  const bool again = !sent || pass.left || !pass.next.empty();
   work.noted |= again;
   work.pause = again && !release ? PauseAfter(server, pass) : Duration{0};
   work.ended = Now();
   work.running = false;
 }
 
-// A pass over millions of orders must not keep a server waiting that has returned meanwhile.
+// Returns whether to abandon `pass`: the metaserver is stopping, or the server has died, reconnected, or been barred
+// from serving until it gets its urgent orders. Such a server must not wait for the end of a pass over millions of
+// orders.
 bool DropSender::IsOutdated(ServerId server, const Pass& pass) const {
   if (background_.stopping() || servers_.ConnectionOf(server.value) != pass.connection) return true;
   return servers_.IsDead(server.value) || (servers_.registry().Find(server)->held && !pass.held);
@@ -134,7 +142,8 @@ Status DropSender::Judge(View& view, ServerId server, Orders* orders) const {
   for (auto order = orders->begin(); order != orders->end();) {
     TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(order->chunk()));
     const pb::ReplicaRecord* member = chunk ? PieceOn(*chunk, server) : nullptr;
-    if (member && member->instance() == order->record.instance()) {  // recalled since the scan
+    // Skip the order if the replica has rejoined its chunk since the scan.
+    if (member && member->instance() == order->record.instance()) {
       order = orders->erase(order);
       continue;
     }
@@ -149,7 +158,8 @@ Status DropSender::Judge(View& view, ServerId server, Orders* orders) const {
           RetentionOf(servers_, damage_, life_, order->chunk(), *chunk, server, order->instance(), newer);
       order->current_part = retired && retired->part() && IsCurrent(life_, *chunk, *retired);
       order->urgent = !servers_.RedundancyOf(*chunk, damage_).recoverable();
-      // It may have rejoined since a restored backup was taken. Its server's inventory will tell.
+      // After a metadata restore, the replica may have rejoined its chunk since the backup was taken. So keep it until
+      // its server has reported its replicas.
       const bool may_be_newer = !has_reported && IsOfBefore(life_, order->record.instance());
       if (!order->keep_file() && (may_be_newer || recaller_.Running(order->instance())))
         order->retention = Retention::kKeep;
@@ -159,13 +169,16 @@ Status DropSender::Judge(View& view, ServerId server, Orders* orders) const {
   return {};
 }
 
-// A held server serves nothing that could be read until it is dropped; replicas of files that are gone can wait.
+// Removes from `orders` the deletions that need not be sent now. A server that is barred from serving (`pass->held`)
+// gets only the orders for chunks that still exist, since clients could read those replicas. For other servers,
+// deletions ordered after `due_ns` wait.
 Task<Status> DropSender::KeepDue(ServerId server, Orders* orders, Pass* pass, int64_t due_ns) {
   if (pass->held || std::ranges::any_of(*orders, [](const Order& order) { return order.record.was_member(); })) {
     auto judge = [&](View& view) { return Judge(view, server, orders); };
     CO_TRY(co_await driver_.Execute(judge));
   }
-  // A deletion on a hung disk is never answered, so the server would stay held.
+  // A returning server may not serve until it answers these orders, and a hung disk never answers a deletion. So if the
+  // chunk still exists, tell the server to keep the file.
   const ServerEntry* entry = servers_.registry().Find(server);
   const bool hangs = pass->held && entry && std::ranges::any_of(entry->disks, &DiskState::hung);
   const size_t later = std::erase_if(*orders, [&](Order& order) {
@@ -176,7 +189,8 @@ Task<Status> DropSender::KeepDue(ServerId server, Orders* orders, Pass* pass, in
   co_return Status();
 }
 
-// A drain waits until its server or disk is empty, and a writer until there is room.
+// Returns the time up to which deletions on `server` need no longer wait for a metadata backup. None waits on a server
+// that is being drained or is short of space, since the drain or a writer needs the space freed.
 int64_t DropSender::ReleasedUpTo(ServerId server) const {
   const ServerEntry* entry = servers_.registry().Find(server);
   const bool drained = entry && (entry->marks.draining || !entry->marks.draining_disks.empty());
@@ -184,8 +198,9 @@ int64_t DropSender::ReleasedUpTo(ServerId server) const {
   return HeldDrops::ReleasedUpTo(WallClock(), backups_.cluster_ns);
 }
 
-// Former members are looked at in every pass. No client can read the others, so they wait for their time, and for the
-// release of a held server.
+// Reads the next batch of the server's deletion orders. Orders for replicas that were excluded from their chunks are
+// returned in every pass. No client can read the other replicas, so their orders are skipped until they are due and the
+// server may serve.
 Task<Result<Store::ScanResult>> DropSender::ScanOrders(ServerId server, Pass* pass, int64_t due_ns) {
   Store::ScanOptions options;
   options.start = pass->next;
@@ -221,7 +236,7 @@ Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
   CO_TRY_ASSIGN(Store::ScanResult found, co_await ScanOrders(server, pass, due_ns));
   pass->next = found.next;
   if (found.records.empty()) co_return Status();
-  // What the scan saw was submitted by now; no order leaves before it is durable.
+  // Send no order before its record is durable. All records that the scan saw were submitted by now.
   CO_TRY(co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable));
   co_await batches_.Pass();
   Orders orders;
@@ -248,11 +263,12 @@ Task<void> DropSender::Send(ServerId server, Orders* orders, Pass* pass) {
       order.answer = Order::Answer::kUsable;
       pass->left = true;
     } else {
-      // A recovery that takes a former member back must not overtake its deletion.
+      // Don't batch the order for a replica that was excluded from its chunk. A recovery that takes the replica back
+      // must not overtake its deletion.
       calls.Spawn(SendOne(server, &order, pass, many && !order.record.was_member()));
     }
   }
-  if (many) servers_.batches().Hurry(server.value);  // no more will come
+  if (many) servers_.batches().Hurry(server.value);  // send the batch now, since no more orders will join it
   co_await calls.Join();
 }
 
@@ -276,18 +292,23 @@ Task<void> DropSender::SendOne(ServerId server, Order* order, Pass* pass, bool b
   if (reply && order->keep_file()) {
     order->answer = reply->usable() && (order->urgent || !reply->failed()) ? Answer::kUsable : Answer::kUnusable;
   } else if (reply || reply.error().code == ErrorCode::kNoReplica) {
-    // By its order, a drain knows that a failed disk may have it.
+    // If a replica that should be kept is missing and the server has a failed disk, leave the order in place. It tells
+    // a drain that the failed disk may hold the replica.
     if (!order->keep_file() || AllDisksWork(servers_.registry().Find(server)))
       order->answer = reply && !reply->absent() ? Answer::kDeleted : Answer::kAbsent;
   } else {
     LogDebug("server {}: {} could not be deleted yet: {}", server.value, order->key.ToString(),
              ToString(reply.error()));
-    pass->unanswered |= IsRetryable(reply.error().code);  // what can't be dropped can't be read, most likely
+    // Only a transient error keeps a returning server from serving. A replica that can't be deleted for another reason
+    // most likely can't be read either.
+    pass->unanswered |= IsRetryable(reply.error().code);
   }
   pass->left |= !order->done();
 }
 
-// A piece that is absent stays retired while it is current. If its disk returns, the inventory gives the order anew.
+// Removes the records of completed deletion orders, and flags the kept replicas that proved unusable. An up-to-date
+// replica that the server did not find stays in its chunk's list of retired replicas, since its disk may return. The
+// server's inventory then creates the order again.
 Task<Status> DropSender::RecordAnswers(const Orders* orders) {
   auto is_unfit = [](const Order& o) {
     return o.retention == Retention::kRecall && o.answer == Order::Answer::kUnusable;
@@ -314,7 +335,8 @@ Task<Status> DropSender::RecordAnswers(const Orders* orders) {
   co_return Status();
 }
 
-// A server that is held meanwhile must not wait for this: it is not live, and needs the next pass.
+// Starts to take the usable replicas marked kRecall back into their chunks. Stops waiting if the server is no longer
+// live: after reconnecting, it can't serve until the next pass has sent its orders.
 Task<void> DropSender::Recall(ServerId server, const Orders* orders, Pass* pass) {
   auto may_recall = [&] {
     return !replaying_ && !servers_.StartingUp() && servers_.IsLive(server.value) && !background_.stopping();

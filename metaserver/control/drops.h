@@ -1,4 +1,4 @@
-// DropSender: carries out the recorded orders to drop replicas.
+// DropSender: sends chunkservers the stored orders to delete replicas.
 #pragma once
 
 #include <map>
@@ -18,43 +18,44 @@ class BadReplicas;
 class Recaller;
 struct BackupMarks;
 
-// Sends DROP_REPLICA for every DropRecord of a live server, when the record is durable and older than the drop delay (a
-// tenth of it where there is little room), unless it is held for the cluster's backup (HeldDrops);
-// removes the record when the server has confirmed. Records stay until then, so a restart goes on, and a server that is
-// away gets its orders when it is back. One that is held gets those for replicas that were left out of their chunks at
-// once, and is released when it has answered them all.
+// Sends a DROP_REPLICA request for each stored deletion order (DropRecord), and removes the record when the chunkserver
+// confirms the deletion. So orders survive a restart, and an absent server gets its orders when it returns. A deletion
+// is sent once its record is durable and older than options.drop_delay, or a tenth of that if the server is nearly
+// full. It waits longer if the cluster's metadata backup may need the chunk (HeldDrops).
 //
-// All servers work at once, each on one batch. The namespace thread handles one batch in a turn, and never sees the
-// orders that have to wait.
+// A replica that was excluded from its chunk serves no more clients. In each pass over a server's orders,
+// DecideRetention says whether its file is deleted, kept, or used again by the chunk. A returning server gets the
+// orders for such replicas without delay, and may not serve until it has answered them all (ServerEntry::held).
 //
-// A replica that was left out of its chunk serves no more clients, but DecideRetention says in each pass whether its
-// file is deleted, kept or recalled. Namespace thread; owner: ChunkService.
+// Servers are handled concurrently, one batch of orders each. The namespace thread handles one batch per loop
+// iteration; orders that must wait are mostly filtered out before they reach it. Namespace thread; owner: ChunkService.
 class DropSender : ChunkContext {
  public:
   DropSender(const ChunkContext& context, MemberDrops& members, const BackupMarks& backups, BadReplicas& bad,
              Recaller& recaller);
-  // There may be orders for this server: a record was written, or it registered.
+  // Notes that `server` may have deletion orders to carry out, as when one was just stored or the server has
+  // registered.
   void Noted(ServerId server) { pending_[server].noted = true; }
-  // Whether it may have some that it must carry out before it serves.
+  // Returns whether `server` may have outdated replicas that it must be told to delete before it serves again.
   Task<Result<bool>> HasOrders(ServerId server);
-  // Called often: starts work on the servers that may have some. `replaying`: clients may still replay write grants,
-  // so nothing is recalled.
+  // Starts sending to the servers that may have deletion orders. Call it often. If `replaying`, clients may still
+  // repeat write grants that the metaserver has lost, so no excluded replica is taken back into its chunk.
   void Tick(bool replaying);
 
  private:
   struct PerServer {
     bool noted = false;
     bool running = false;
-    SteadyTime ended{};  // the last pass
-    Duration pause{0};   // after it
+    SteadyTime ended{};  // when the last pass over the server's orders ended
+    Duration pause{0};   // how long to wait after that pass
   };
   struct Order {
     Key key;
     pb::DropRecord record;
     bool chunk_exists = false;
     Retention retention = Retention::kDelete;
-    bool current_part = false;  // its bytes are right, so it may go on serving
-    bool urgent = false;        // the chunk is out of reach: even a failed disk is worth a try
+    bool current_part = false;  // an up-to-date part of an erasure-coded chunk, which may go on serving
+    bool urgent = false;        // the chunk is unreadable, so try to reuse this replica even if its disk has failed
     enum class Answer { kNone, kDeleted, kAbsent, kUsable, kUnusable } answer = Answer::kNone;
     ChunkId chunk() const { return ChunkId(record.chunk()); }
     InstanceId instance() const { return InstanceId(record.instance()); }
@@ -62,24 +63,24 @@ class DropSender : ChunkContext {
     bool keep_file() const { return retention != Retention::kDelete; }
   };
   using Orders = std::vector<Order>;
-  // One pass over the orders of a server.
+  // The state of one pass over a server's deletion orders.
   struct Pass {
-    Key next;  // empty: at the end
+    Key next;  // the key at which the scan continues; empty at the end
     std::shared_ptr<Connection> connection;
-    bool held = false;        // it was, at the begin
-    bool left = false;        // some failed, were not due, or keep the file
-    int64_t kept = 0;         // that keep the file
-    int64_t members = 0;      // former ones that it has found, and that are left
-    int64_t skipped = 0;      // by the scans
-    bool for_backup = false;  // the last scan has met orders that are held for the backup, or would be
-    bool recalled = false;    // some recalls were begun
-    bool unanswered = false;  // of some that were sent nothing is known
+    bool held = false;        // when the pass began, the server was barred from serving (ServerEntry::held)
+    bool left = false;        // some orders remain: they failed, were not due, or keep the replica's file
+    int64_t kept = 0;         // number of orders that keep the replica's file
+    int64_t members = 0;      // number of remaining orders for replicas that were excluded from their chunks
+    int64_t skipped = 0;      // number of orders that the scans skipped
+    bool for_backup = false;  // the last scan met recent orders for chunks that a metadata backup may need
+    bool recalled = false;    // the pass has begun to take some replicas back into their chunks
+    bool unanswered = false;  // some orders were sent, but their outcome is unknown
   };
   void MatchMembersToServers();
   Task<void> Work(ServerId server);
   bool IsOutdated(ServerId server, const Pass& pass) const;
   Duration PauseAfter(ServerId server, const Pass& pass) const;
-  Task<Status> SendSome(ServerId server, Pass* pass);  // a batch
+  Task<Status> SendSome(ServerId server, Pass* pass);  // sends one batch of orders
   int64_t ReleasedUpTo(ServerId server) const;
   Task<Result<Store::ScanResult>> ScanOrders(ServerId server, Pass* pass, int64_t due_ns);
   Task<Status> KeepDue(ServerId server, Orders* orders, Pass* pass, int64_t due_ns);

@@ -20,7 +20,7 @@ namespace {
 const size_t kInventoriesAtOnce = TestCap<size_t>(8);
 const size_t kInventoryPage = TestCap<size_t>(16384), kLeastInventoryPage = TestCap<size_t>(1024);  // records
 constexpr Duration kInventoryTurn = 1s;
-constexpr Backoff kCompareTimeout{5s, 160s};  // so that a page gets through on the slowest link
+constexpr Backoff kCompareTimeout{5s, 160s};  // grows, so that a page gets through even on a slow link
 constexpr Backoff kComparePause{100ms, 2s};
 
 }  // namespace
@@ -46,7 +46,8 @@ void Inventory::Registered(ServerId server, const pb::RegisterRequest& request) 
   if (!request.compares_ranges()) older_.insert(server);
 }
 
-// An older server waits for its turn in a request that times out, so it is asked only while turns are free.
+// An older chunkserver waits for a free comparison slot inside a request, which can time out. So ask such a server for
+// its inventory only while a slot is free.
 bool Inventory::IsDue(const ServerEntry& entry) const {
   if (HasReported(entry)) return false;
   if (const std::shared_ptr<Run> run = RunOf(entry.id)) return run->buckets != nullptr;
@@ -71,15 +72,16 @@ bool Inventory::IsCurrent(const Run& run) const {
          servers_.ConnectionOf(run.server.value) == run.connection;
 }
 
-// All of the server was compared once.
+// Logs the result and notifies other components, once all of the server's replicas have been compared for the first
+// time in this run.
 void Inventory::Report(const Run& run) {
   LogInfo("inventory of chunkserver {}: {} records were compared, and {} replicas differ", run.server.value,
           run.compared, run.differences);
-  if (!damage_.lost_blocks.empty()) bad_.ServersChanged();  // it may have brought them
+  if (!damage_.lost_blocks.empty()) bad_.ServersChanged();  // the server may have copies of lost blocks
   reconciler_.Told(run.server);
 }
 
-// One that is still open is then asked for again.
+// Forgets `run`. If the server's inventory is still marked as open, a later heartbeat reply asks for it again.
 void Inventory::End(const Run& run) {
   const auto found = runs_.find(run.server);
   if (found != runs_.end() && found->second.get() == &run) runs_.erase(found);
@@ -105,7 +107,8 @@ Task<Result<ExpectedPage>> Inventory::ReadPage(ServerId server, ChunkSpan span, 
   co_return std::move(page);
 }
 
-// Adds the records of a kind, and shortens the span to what it has read.
+// Adds to `page` the replicas that the server's records of one kind expect, reading at most `records` records. Shortens
+// the page's range of chunk ids to what was read.
 Task<Status> Inventory::ScanKind(KeyKind kind, ServerId server, size_t records, ExpectedPage* page) {
   ChunkSpan& span = page->span;
   Store::ScanOptions options;
@@ -117,7 +120,9 @@ Task<Status> Inventory::ScanKind(KeyKind kind, ServerId server, size_t records, 
     return false;
   };
   CO_TRY_ASSIGN(const Store::ScanResult found, co_await store_.Scan(std::move(options)));
-  // A chunk has one member on a server. If more of its other records than a page holds are left out, they are judged.
+  // If the scan stopped early, end the page before the chunk at which it stopped, but cover at least the first chunk.
+  // That chunk has only one current replica on the server. If its other records don't fit, their replicas show up as
+  // differences and are judged one by one.
   if (!found.next.empty()) span.last = found.next.number(1) > span.first ? found.next.number(1) - 1 : span.first;
   co_return Status();
 }
@@ -160,7 +165,8 @@ Task<void> Inventory::CompareLeft(Run* run, Progress* progress) {
   }
 }
 
-// It lasts until the server's next heartbeat at least, so that one that has fallen silent takes no more turns.
+// Waits before a page of the inventory is repeated, longer each time. Also waits for the server's next heartbeat, so
+// that a silent server takes up no more comparison slots.
 Task<void> Inventory::Pause(const Run* run, Progress* progress) {
   progress->pause = kComparePause.After(progress->pause);
   const BootTime begin = BootNow();
@@ -178,8 +184,9 @@ Task<Status> Inventory::CompareInTurn(Run* run, Progress* progress) {
   co_return Status();
 }
 
-// The records are read first. So what they have and the server lacks is missing or was never written, and what the
-// server has beyond them is new or unknown.
+// Compares one page of the server's replicas with the metadata. The records are read before the server is asked. So a
+// replica that only the records have is missing or was never written, and one that only the server has is new or
+// unknown.
 Task<Status> Inventory::ComparePage(Run* run, Progress* progress) {
   CO_TRY_ASSIGN(ExpectedPage page, co_await ReadPage(run->server, progress->left.front(), progress->page));
   pb::CompareReplicasRequest request;
@@ -202,7 +209,8 @@ Task<Status> Inventory::ComparePage(Run* run, Progress* progress) {
   run->compared += page.replicas.size();
   run->differences += found.size();
   reconciler_.Advanced(run->server);
-  // What an answer does not cover is read again, so where much differs, pages are short.
+  // If the answer covered only part of the page, the rest must be read again. So make the next page only twice as large
+  // as the part covered; otherwise double the page size.
   progress->page = std::clamp(2 * (cut ? page.replicas.size() : progress->page), kLeastInventoryPage, kInventoryPage);
   if (!settled) {
     std::deque<ChunkSpan>& again = progress->unsettled;

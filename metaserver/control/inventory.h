@@ -27,8 +27,8 @@ class InventoryJudge;
 class Reconciler;
 
 // Compares a chunkserver's replicas with the metadata, page by page in chunk id order. The server receives digests of
-// id ranges, and lists its replicas in the ranges that differ. A thread of this class compares those lists; only the
-// differences reach the namespace thread and the InventoryJudge.
+// id ranges, and lists its replicas in the ranges that differ. A thread of this class compares those lists, so the
+// InventoryJudge, on the namespace thread, handles only the differences.
 //
 // A few servers are compared at a time, taking turns. A page is repeated if it fails or leaves a replica's state
 // unknown, and the inventory stays open until then. It ends early if the server's connection is lost or replaced, the

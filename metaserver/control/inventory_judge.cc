@@ -96,8 +96,8 @@ Task<Status> InventoryJudge::CheckBatch(Inquiry* inquiry, const std::vector<Doub
   co_return Status();
 }
 
-// Compares one reported replica with its chunk's record, and sets `verdict`. For an outdated replica, orders its
-// deletion in the same transaction.
+// Compares one reported replica with its chunk's record, and sets `verdict`. If the chunk no longer uses the replica,
+// may order its deletion in the same transaction.
 Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaReport& replica, Verdict* verdict) {
   ChunkId chunk(replica.chunk());
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
@@ -106,8 +106,8 @@ Status InventoryJudge::Judge(View& view, ServerId server, const pb::ReplicaRepor
   *verdict = Verdict::kNothing;
   if (copier_.IsInFlight(InstanceId(replica.instance()))) return {};
   const bool retired = record && FindRetired(*record, InstanceId(replica.instance()));
-  // Deletion is already ordered, but the chunk's record does not list the replica as removed (`retired`). Older
-  // versions of Shoal left this state.
+  // The replica's deletion is already ordered, and no chunk record lists it as removed (`retired`), for example because
+  // the whole chunk was deleted.
   if (drop && !retired) {
     if (record && drop->was_member() && !replica.bad()) NoteReturned(view, server, replica, *record);
     return {};

@@ -21,9 +21,9 @@ class Reconciler;
 // Acts on the differences between a chunkserver's replicas (or parts) and the metadata. A replica that is unknown, or
 // recorded on another server, is not deleted but kept and listed (UnknownReplicas). After a metadata restore, newer
 // versions are taken into the records (Adopter). A replaced replica gets a durable deletion order, unless its chunk
-// needs it. A missing, damaged or outdated replica counts as lost once its server confirms that, and the chunk is
-// recovered without it. Each difference is checked against the current records, so one that is out of date does no
-// harm. Namespace thread; owner: ChunkService.
+// needs it or it predates a restore. A missing, damaged or outdated replica counts as lost once its server confirms
+// that, and the chunk is recovered without it. Each difference is checked against the current records, so one that is
+// out of date does no harm. Namespace thread; owner: ChunkService.
 class InventoryJudge : ChunkContext {
  public:
   InventoryJudge(const ChunkContext& context, BadReplicas& bad, Copier& copier, Reconciler& reconciler,

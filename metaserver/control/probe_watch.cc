@@ -11,8 +11,8 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kJudgeEvery = 200ms;
-// The pause between two evaluations of the probe results (Judge) grows by this for each server, since each evaluation
-// examines every link.
+// The pause between two evaluations of the probe results (Judge) is this long per server, since each evaluation
+// examines every link. It stays between kJudgeEvery and kHeartbeatInterval.
 constexpr Duration kRestPerServer = 1ms;
 // How much later than the heartbeat interval a chunkserver's heartbeat may come. Beyond kLateHeartbeat, probes from and
 // to that server are ignored. Beyond kHeartbeatGap, the server is assumed to have been paused.
@@ -216,7 +216,7 @@ void ProbeWatch::NoteBrokenLinks(std::span<const LinkFacts> links) {
 }
 
 // Chooses which servers each chunkserver probes over the network: the next few in a ring of all servers, one of the
-// others in rotation, and those that its probes currently fail to reach.
+// others in rotation, and those that its probes currently fail to reach, unless they are already flagged as unusable.
 void ProbeWatch::AssignTargets(std::span<const LinkFacts> links) {
   const BootTime now = BootNow();
   std::vector<Watched*> ring;

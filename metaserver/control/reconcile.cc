@@ -39,7 +39,8 @@ void Reconciler::Tick() {
   }
 }
 
-// What can't be done now is done when the chunk is read or written.
+// Recovers a chunk whose version change is unfinished. A failure is only logged, because the next read or write of the
+// chunk starts the recovery again.
 Task<void> Reconciler::Recover(ChunkId chunk) {
   Turn turn(scheduler_, background_);
   const bool started = co_await turn.AwaitHolders(driver_, TransferKind::kSettle, chunk);
@@ -55,7 +56,8 @@ Task<void> Reconciler::Recover(ChunkId chunk) {
   background_.Post([this] { Tick(); });
 }
 
-// A server that is being compared, or waits for its turn, is not away, however long that takes.
+// Returns whether the comparison of the awaited chunkservers' replicas with the restored metadata has made progress
+// recently. While it does, the wait continues beyond the grace period: those servers are busy or queued, not absent.
 bool Reconciler::AreInventoriesAdvancing() const {
   return Now() - advanced_ < options_.inventories_stalled &&
          std::ranges::any_of(servers_.registry().all(), [this](const auto& one) {
@@ -95,7 +97,7 @@ Task<void> Reconciler::End() {
   LogInfo("after the restore: the metadata matches the chunkservers' data; the file system is available");
   for (auto& [id, entry] : servers_.registry().all()) {
     entry.want_inventory = true;
-    drops_.Noted(id);  // releases it, when it has dropped what it must
+    drops_.Noted(id);  // lets the server serve, once it has carried out its urgent deletion orders
   }
 }
 

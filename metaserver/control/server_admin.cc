@@ -19,7 +19,8 @@ namespace {
 const size_t kRemovedBatch = TestCap<size_t>(256);
 constexpr uint64_t kLongestMaintenance = 7 * 24 * 3600;
 
-// Of the whole server, or of one data directory; taking the server back takes all of it back.
+// Starts or ends the drain of a whole server, or of one data directory. Ending the server's drain also ends the drains
+// of all its directories.
 void SetDraining(const pb::ChangeServerRequest& request, int64_t now_ns, pb::ServerRecord* record) {
   const bool drain = request.change() == pb::ChangeServerRequest::DRAIN;
   record->set_draining_ns(now_ns);
@@ -43,7 +44,7 @@ std::string WordOfServer(const ServerRegistry& registry, const ServerEntry& serv
   return ServerWord(server.id.value, server.name, names);
 }
 
-// The newest other server of its name; null: there is none.
+// Returns the newest other server with the same name, or null if there is none.
 const ServerEntry* FindNamesake(const ServerRegistry& registry, const ServerEntry& server) {
   const ServerEntry* found = nullptr;
   for (const auto& [id, entry] : registry.all()) {
@@ -52,7 +53,8 @@ const ServerEntry* FindNamesake(const ServerRegistry& registry, const ServerEntr
   return found;
 }
 
-// Whoever removes a name that two servers have may well mean the other one.
+// Refuses to remove a server by a name that two servers share, if it is in use or the removal is forced. The operator
+// may mean the other server, and has to give the number.
 Status CheckMeant(const Chunkservers& servers, const ServerEntry& found, const pb::ChangeServerRequest& request) {
   const ServerEntry* other = request.server() == found.name ? FindNamesake(servers.registry(), found) : nullptr;
   const bool in_use = !servers.IsDead(found.id.value) && !found.marks.draining;
@@ -177,7 +179,7 @@ Task<Result<TxnId>> ServerAdmin::Change(CallInfo info, const pb::ChangeServerReq
 Task<Status> ServerAdmin::CheckDisk(ServerId server, std::string disk) const {
   const ServerEntry* entry = servers_.registry().Find(server);
   if (disk.empty() || !entry || entry->marks.draining_disks.contains(disk)) co_return Status();
-  // After the metaserver's start, the server has yet to name them.
+  // Just after the metaserver's start, the chunkserver has not reported its data directories yet, so wait for that.
   for (const SteadyTime end = Now() + 2s; entry && entry->disks.empty() && Now() < end && !background_.stopping();) {
     co_await background_.WaitForChange();
     entry = servers_.registry().Find(server);
@@ -277,23 +279,27 @@ Task<Status> ServerAdmin::Record(ServerId server, Edit edit) {
   co_return Status();
 }
 
-// Reads the chunks of the server's copies, some at a time.
+// Counts the server's replicas, and the chunks that would be lost or short of copies without it. Reads the chunk
+// records a page at a time.
 Task<Result<ServerAdmin::Needs>> ServerAdmin::CountNeeds(ServerId server) {
   co_await servers_.AwaitProbes();
   Needs needs;
   Pages pages(store_, Key(KeyKind::kByServer, server.value), kRemovedBatch);
   while (pages.more()) {
-    std::optional<ClusterHealth> health;  // of the moment when the page has been read
+    std::optional<ClusterHealth> health;  // taken after the page is read, so that it is current
     auto count = [&](const Key&, const pb::ChunkRecord& record) {
       if (!health) health.emplace(servers_, damage_);
       needs.replicas++;
       needs.parts += IsCoded(record);
       if (!record.written()) return;
-      pb::ChunkRecord after = record;  // those that lag catch up once this server can't return
+      // Count the replicas that missed a recovery as current: they are brought up to date once this server is removed.
+      pb::ChunkRecord after = record;
       for (pb::ReplicaRecord& replica : *after.mutable_replicas()) replica.clear_lagging_version();
       const Redundancy redundancy = health->RedundancyOf(after);
-      uint32_t left = redundancy.good();                         // of a dead server none counts
-      for (const pb::ReplicaRecord& piece : PiecesOf(record)) {  // after a restore, those that run are not live yet
+      // Count the good copies that would be left. If the server to remove is dead, its own copy is not among them.
+      uint32_t left = redundancy.good();
+      // Just after a metadata restore, connected servers don't count as live yet, so add their copies.
+      for (const pb::ReplicaRecord& piece : PiecesOf(record)) {
         left += !life_.reconciled && !servers_.IsLive(piece.server()) && servers_.ConnectionOf(piece.server()) &&
                 damage_.IntegrityOf(InstanceId(piece.instance())) != Integrity::kBad;
       }
@@ -323,7 +329,8 @@ Task<Status> ServerAdmin::Remove(const CallInfo* info, ServerId server, bool for
         ErrorCode::kBusy,
         fmt::format("chunkserver {} is in use: drain it first (shoal drain {} --wait), or stop it", name, word));
   }
-  // Its machine runs on with new disks, so waiting for it is no use.
+  // If a newer live server has the same name, the machine presumably runs on with new disks. The old server then won't
+  // return, so don't insist on waiting for it.
   const ServerEntry* namesake = FindNamesake(servers_.registry(), *entry);
   const bool superseded = namesake && namesake->id > server && servers_.IsLive(namesake->id.value);
   const char* const way_back = WayBack(*entry);
@@ -377,14 +384,15 @@ Task<Status> ServerAdmin::Remove(const CallInfo* info, ServerId server, bool for
   co_return Status();
 }
 
-// Orders that nobody will carry out, and notes of what it had; then the chunks that count on it.
+// Deletes a removed server's pending deletion orders and the records of its unknown replicas. Then has the chunks that
+// still list the server copied elsewhere.
 Task<void> ServerAdmin::CleanUp(ServerId server) {
   uint64_t for_backups = 0;
   for (KeyKind kind : {KeyKind::kDrop, KeyKind::kUnknown}) {
     Pages pages(store_, Key(kind, server.value), kRemovedBatch);
     while (pages.more() && !background_.stopping()) {
       const Result<Pages::Records> found = co_await pages.Next();
-      if (!found) co_return;  // at the next start
+      if (!found) co_return;  // the metaserver's next start tries again
       auto op = [&](View& view) -> Status {
         for (const ScannedRecord& record : *found) view.Delete(record.key);
         return {};

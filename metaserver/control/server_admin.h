@@ -1,4 +1,4 @@
-// What operators say of single chunkservers: CHANGE_SERVER.
+// Handles CHANGE_SERVER, with which operators drain, relabel or remove a chunkserver, or put it in maintenance.
 #pragma once
 
 #include "common/proto/servers.pb.h"
@@ -10,32 +10,36 @@ namespace shoal::meta {
 
 class Repairer;
 
-// Sets the entry's marks, and the rack and class that follow from them.
+// Copies the operator's settings for a server (drain, maintenance, labels) from `record` to `entry`. A rack or storage
+// class set by the operator overrides the server's own.
 void TakeMarks(const pb::ServerRecord& record, ServerEntry* entry);
-// The server of that name or number; kNotFound says which there are.
+// Returns the server with that name or number. Fails with kNotFound, listing known names, or with kInvalidArgument if
+// several live servers have the name.
 Result<ServerEntry*> FindServer(Chunkservers& servers, const std::string& name);
 
-// Chunks that can't be read whole, and of which the server has a retired piece. With `keep_second`, also those that
-// have no copy to spare although all their servers run. Errors: those of the database.
+// Counts the chunks that may still need a retired replica or part on `server` (one that has left the chunk's record but
+// is not deleted yet): chunks that have lost blocks or can't be recovered. With `keep_second`, also counts chunks that
+// lack copies and would not survive one more failure, although all their servers are live. Fails on database errors.
 Task<Result<uint64_t>> CountNeededRetired(Driver& driver, Store& store, const Chunkservers& servers,
                                           const KnownDamage& damage, ServerId server, bool keep_second = false);
 
-// Each change is durable before it counts and is answered. Namespace thread; owner: ChunkService.
+// Carries out operators' changes to chunkservers. Each change is made durable before it takes effect and is answered.
+// Namespace thread; owner: ChunkService.
 class ServerAdmin : ChunkContext {
  public:
   ServerAdmin(const ChunkContext& context, Repairer& repairer) : ChunkContext(context), repairer_(repairer) {}
   void Register();
-  // What removed servers have left behind goes on being cleaned up.
+  // Resumes the cleanup after removed servers: deleting their records, and copying their chunks elsewhere.
   void Start();
 
  private:
   using Edit = std::function<void(pb::ServerRecord*)>;
-  // What is counted on a server. A plain value.
+  // Counts of the chunks on a server, which decide whether it may be removed.
   struct Needs {
     uint64_t replicas = 0, lost = 0, few = 0;
-    uint64_t parts = 0;    // among the replicas
-    uint64_t doubted = 0;  // chunks whose other copies may all be old
-    uint64_t needed = 0;   // chunks without another copy that is sure to be good and to stay
+    uint64_t parts = 0;    // how many of `replicas` are erasure-coded parts
+    uint64_t doubted = 0;  // chunks whose other copies may all be outdated
+    uint64_t needed = 0;   // chunks with no other copy that is sure to be good and is not being drained
   };
   Task<Result<TxnId>> Change(CallInfo info, const pb::ChangeServerRequest& request, pb::ChangeServerResponse& response);
   Task<Status> Apply(const CallInfo* info, const pb::ChangeServerRequest* request, ServerId server,

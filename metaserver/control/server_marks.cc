@@ -26,7 +26,7 @@ constexpr size_t kQueuedSuspects = 256;
 // A busy server reports its write counters 50 times a second, and a thousand such servers would saturate the
 // metaserver. So replies are spaced out, each delayed by at most kLongestMarksDelay.
 constexpr Duration kBetweenMarkAnswers = 250us, kLongestMarksDelay = 500ms;
-// Across the cluster, the average interval between MARKS replies that list other data directories' write counters.
+// In a large cluster, the average interval between MARKS replies that list other data directories' write counters.
 constexpr Duration kBetweenListsOfOthers = 2ms;
 
 // Returns the stored write counters of the server's data directories. An unparsable record counts as empty.
@@ -38,7 +38,7 @@ Result<pb::DiskMarks> StoredMarks(View& view, ServerId server) {
 }
 
 // Stores the reported write counters, never lowering one. A directory missing from the report may come back, so its
-// entry stays until another directory has its path.
+// entry stays until another directory has its path. At most kMaxAbsentDisks such entries are kept.
 Status StoreMarks(View& view, ServerId server, const pb::MarksRequest& request) {
   TRY_ASSIGN(const pb::DiskMarks before, StoredMarks(view, server));
   pb::DiskMarks marks;
@@ -152,7 +152,7 @@ void ServerOps::FillOthers(uint64_t behind, pb::MarksResponse* response) const {
 }
 
 // Fills in the highest known write counter of each of the server's directories. Counters relayed by other servers count
-// too, since after a metadata restore they are newer than the stored ones.
+// too, since after a metadata restore they may be newer than the stored ones.
 Status ServerOps::FillKnown(View& view, const pb::MarksRequest& request, pb::MarksResponse* response) const {
   response->Clear();
   const ServerEntry* own = servers_.registry().FindByUuid(request.server_uuid());

@@ -29,10 +29,13 @@ namespace shoal::meta {
 namespace {
 
 const size_t kMaxChunksInDoubt = TestCap<size_t>(100000);
-constexpr Duration kJitterOfServer = 500us;  // about what its registration takes
-constexpr Duration kMostServerJitter = 1s;   // a small part of the lease
-constexpr Duration kConnectBack = 2s;        // how long a registration waits for that
-constexpr Duration kConnectBackAgain = 1s;   // the pause after a failure
+// Chunkservers spread their reconnections over this much time per server, about what one registration takes.
+constexpr Duration kJitterOfServer = 500us;
+// The most that a chunkserver is told to delay its reconnection, at random. Small compared with its lease.
+constexpr Duration kMostServerJitter = 1s;
+// The timeout for connecting to a registering chunkserver, and for its answer to a ping.
+constexpr Duration kConnectBack = 2s;
+constexpr Duration kConnectBackAgain = 1s;  // the pause between attempts to reach a registered chunkserver
 
 uint64_t Milliseconds(Duration d) {
   return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(d).count());
@@ -43,8 +46,8 @@ bool IsLoopbackAddress(const std::string& text) {
   return addresses && std::ranges::all_of(*addresses, [](const Address& a) { return IsLoopback(a.host); });
 }
 
-// What fails at once with the server. Older ones tell only a host name: that of their machine, if no operator has set
-// one.
+// Returns the server's failure domain: the host name if an operator has set one, else its machine id. Older servers
+// report no machine id, so their host name is used, or this machine's id if the name is this machine's.
 std::string DomainOf(const std::string& machine, const std::string& host, bool host_given) {
   if (!machine.empty() && !host_given) return machine;
   return host == HostName() && !host_given ? MachineId() : host;
@@ -70,16 +73,18 @@ ServerEntry EntryOfRegistered(ServerId id, const pb::RegisterRequest& request, c
   entry.domain = DomainOf(request.machine(), request.host(), request.host_given());
   entry.loopback = IsLoopbackAddress(request.address());
   entry.start_id = request.start_id();
-  entry.tells_reserve = request.probes();  // both came in one release
+  entry.tells_reserve = request.probes();  // reporting reserved bytes came in the same release as probes
   entry.disks = DisksOf(request.disks(), disk_timeout, entry.tells_reserve);
   entry.joined_ns = entry.registered_ns = WallClock();
   return entry;
 }
 
-// With a copy of another server's directory it would take that one's place, and report as lost what the copy lacks.
+// Refuses a server that brings the data directories of `owner` but has another known server's name and address. If the
+// directories are a copy, it would take `owner`'s place and report as lost whatever the copy lacks.
 Status CheckOwnDirectories(const ServerRegistry& registry, const ServerEntry& owner,
                            const pb::RegisterRequest& request) {
-  if (owner.name == request.name() || owner.address == request.address()) return {};  // it may have been renamed
+  // It may have been renamed or moved.
+  if (owner.name == request.name() || owner.address == request.address()) return {};
   for (const auto& [id, entry] : registry.all()) {
     if (entry.name != request.name() || entry.address != request.address()) continue;
     return Fail(
@@ -129,7 +134,8 @@ Task<Status> ServerOps::Start() {
     entry.start_id = record.start_id();
     entry.joined_ns = record.registered_ns();
     entry.registered_ns = record.last_seen_ns();
-    pb::HeartbeatRequest no_keys;  // a change of the key waits for it, as if it had just gone down
+    // Register the server as having no cluster keys yet, so that a key change waits for it as if it had just gone down.
+    pb::HeartbeatRequest no_keys;
     no_keys.set_server(entry.id.value);
     client_keys_.Hear(no_keys, entry.name, entry.host);
     servers_.registry().AddKnown(std::move(entry), BootNow());
@@ -138,7 +144,8 @@ Task<Status> ServerOps::Start() {
   co_return co_await ScanAll(store_, KeyKind::kServer, load);
 }
 
-// This is the newest state that the server knows of. If not, nothing more may be written here.
+// Checks that the registering chunkserver knows of no newer metadata than this metaserver has. If it does, this
+// metaserver is outdated, and refuses all further writes.
 Status ServerOps::CheckNewest(const pb::RegisterRequest& request) const {
   uint32_t ours = rpc_.incarnation;
   if (request.incarnation() < ours) return {};
@@ -192,8 +199,8 @@ Status ServerOps::CheckRegistration(const CallInfo& info, const pb::RegisterRequ
   return CheckName(request);
 }
 
-// Commands name servers: a new one may not have the name of another that is there. One that the cluster knows comes
-// back whatever its name is, for it has copies.
+// Commands identify servers by name, so refuse a new server whose name belongs to one that has registered with this
+// metaserver and is not dead. A known server may return under a duplicate name, because it holds replicas.
 Status ServerOps::CheckName(const pb::RegisterRequest& request) const {
   if (const ServerEntry* own = servers_.registry().FindByUuid(request.server_uuid()))
     return CheckOwnDirectories(servers_.registry(), *own, request);
@@ -211,12 +218,14 @@ Status ServerOps::CheckName(const pb::RegisterRequest& request) const {
   return {};
 }
 
-// Two processes with copies of one directory would take each other's place for ever.
+// Refuses a registration if another process with the same server uuid is connected and answers. The two run on copies
+// of one data directory, and would keep displacing each other.
 Task<Status> ServerOps::CheckNoTwin(const pb::RegisterRequest* request, std::string host) {
   const ServerEntry* entry = servers_.registry().FindByUuid(request->server_uuid());
   if (!entry || !entry->connection || entry->start_id == request->start_id() || servers_.IsDead(entry->id.value))
     co_return Status();
-  // A clone of a machine advertises the same address, but only one process there can listen on it.
+  // The same address on the same machine means a restart, since only one process can listen there. The address alone
+  // proves nothing, because a cloned machine advertises it too.
   const bool same_machine =
       entry->connection->peer_host() == host && (request->machine().empty() || request->machine() == entry->machine);
   if (same_machine && entry->address == request->address()) co_return Status();
@@ -244,7 +253,7 @@ Task<Result<ServerId>> ServerOps::RecordServer(const pb::RegisterRequest* reques
   auto op = [&](View& view) -> Status {
     ServerId server = id;
     bool same_process = false;
-    pb::ServerRecord next;  // what operators have said of it stays
+    pb::ServerRecord next;  // starts from the old record, if any, to keep the operator's settings
     next.set_registered_ns(view.now_ns());
     if (server) {
       TRY_ASSIGN(const pb::ServerRecord* before, view.GetServer(server));
@@ -254,10 +263,10 @@ Task<Result<ServerId>> ServerOps::RecordServer(const pb::RegisterRequest* reques
       if (!fresh) {
         TRY_ASSIGN(fresh, view.NewServerId());
       }
-      server = fresh;  // nothing of it may be read
+      server = fresh;  // a new id has no record to read
     }
-    // A new process knows of no recovery before it: what was granted until now must not make a replica that one of them
-    // has found to be absent.
+    // A restarted chunkserver has forgotten which replicas earlier recoveries found missing. So forbid it to create
+    // replicas for the write grants issued so far; a delayed write could otherwise bring one of them back.
     *create_floor = 0;
     if (!same_process) {
       TRY_ASSIGN(*create_floor, view.NewLease());
@@ -301,17 +310,20 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   registering_.erase(request.server_uuid());
   registering_.erase(request.name());
   if (!id) co_return Fail(id.error());
-  co_await registrations_.Pass();  // one commit may have woken all servers
+  co_await registrations_.Pass();  // one commit may wake all servers, so continue only a few at a time
 
   std::shared_ptr<Connection> connection = info.connection;
   Status reached;
   if (!request.machine().empty())
     reached = co_await ConnectBack(request.address(), request.server_uuid(), request.start_id());
-  if (!reached && reached.error().code == ErrorCode::kExists) {  // a clone that has come before its original
+  // Another process answers as this server: one of the two is a clone.
+  if (!reached && reached.error().code == ErrorCode::kExists) {
     NoteTwin(*id, connection->peer_host());
     co_return Fail(CopyOf(request.name(), request.name(), request.address()));
   }
-  CO_TRY_ASSIGN(const bool has_orders, co_await drops_.HasOrders(*id));  // last: a recovery may leave it out until now
+  // Check for deletion orders after all other waits, since until now a recovery may have excluded one of the server's
+  // replicas.
+  CO_TRY_ASSIGN(const bool has_orders, co_await drops_.HasOrders(*id));
   ServerEntry entry = EntryOfRegistered(*id, request, *connection, options_.disk_timeout);
   const ServerEntry* known = servers_.registry().Find(*id);
   const ServerEntry before = known ? *known : entry;
@@ -333,8 +345,8 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
                                      connection->peer_host(), restarted ? ", after a restart" : ""),
                  .server = *id});
   const Connection* raw = connection.get();
-  // The end of a stream is that of the process only if nothing stands between: a proxy, or a router that translates
-  // addresses, ends streams of its own.
+  // A closed stream proves that the chunkserver's process has exited only if the connection is direct. A proxy or NAT
+  // router may close streams by itself.
   const bool direct = request.seen_from().empty() ||
                       request.seen_from() == Address{connection->peer_host(), connection->peer_port()}.ToString();
   connection->OnClose([this, alive = background_.alive(), server = *id, raw, direct](const Error& why, bool ended) {
@@ -371,7 +383,8 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   co_return TxnId();
 }
 
-// Chunkservers connect in one queue with the clients, but more often: nobody can write before they are back.
+// Returns the longest random delay of a chunkserver before it reconnects. Chunkservers compete with clients to connect,
+// and nobody can write until they are back, so this is usually shorter than the clients' delay.
 uint32_t ServerOps::JitterMs() const {
   const Duration own = kJitterOfServer * std::ssize(servers_.registry().all());
   const Duration jitter = std::max<Duration>(own, sessions_.ReconnectJitter() / 4);
@@ -442,7 +455,9 @@ Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatReque
     client_keys_.FillRules(response.mutable_pass_rules());
     co_return TxnId();  // without a lease
   }
-  if (entry && servers_.IsDead(id.value)) {  // it was left out of what was written meanwhile
+  // A server that counted as dead may have missed writes. Withhold its lease until it has dropped its outdated
+  // replicas.
+  if (entry && servers_.IsDead(id.value)) {
     servers_.registry().Hold(id);
     drops_.Noted(id);
     journal_.Note({.kind = EventKind::kServerUp,
@@ -463,7 +478,8 @@ Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatReque
   entry->leaving.clear();
   for (const pb::LeavingReplica& r : request.leaving()) entry->leaving.emplace_back(r.chunk(), r.instance());
   response.set_lease_ms(entry->held ? 0 : Milliseconds(options_.server_lease));
-  // What was handed in may have made the chunks of replicas that no record knows.
+  // Ask for no list of replicas while clients replay changes lost in a power cut. The replay may recreate chunk
+  // records, whose replicas would look unknown until then.
   const bool ready = !hand_in_.holding() && !probes_.LosesLargePackets(id);
   response.set_send_inventory(ready && inventory_.IsDue(*entry));
   response.set_durable_txn(commit_.durable().value);
@@ -507,13 +523,14 @@ Task<Result<TxnId>> ServerOps::BadReplica(CallInfo info, const pb::ReportBadRepl
 
 void ServerOps::RecoverLater(const pb::ReplicaReport& replica) {
   const ChunkId chunk(replica.chunk());
-  bool begun = recovery_.Running(chunk) || recovery_.FailedLately(chunk);  // it is reported again
+  bool begun = recovery_.Running(chunk) || recovery_.FailedLately(chunk);  // if so, skip it: the server reports again
   if (!begun && recovering_.size() < kMaxChunksInDoubt && recovering_.emplace(chunk, RecoveryOfInDoubt(replica)).second)
     in_doubt_.push_back(chunk);
   RecoverSome();
 }
 
-// A write to such a chunk starts its recovery at once.
+// Starts queued recoveries, up to the scheduler's limit. A write to a queued chunk does not wait for this queue; it
+// starts the recovery itself.
 void ServerOps::RecoverSome() {
   const size_t slots = scheduler_.SlotsInCluster(TransferKind::kSettle);
   while (recovering_now_ < slots && !in_doubt_.empty() && !background_.stopping()) {
@@ -524,7 +541,7 @@ void ServerOps::RecoverSome() {
   }
 }
 
-// A recovery, which has all replicas to choose from.
+// Waits for a transfer slot, and recovers the chunk. The reported replica takes part along with the others.
 Task<void> ServerOps::RecoverOne(ChunkId chunk, RecoveryRequest request) {
   Turn turn(scheduler_, background_);
   const bool started = co_await turn.AwaitHolders(driver_, TransferKind::kSettle, chunk, request.bad);
@@ -535,7 +552,7 @@ Task<void> ServerOps::RecoverOne(ChunkId chunk, RecoveryRequest request) {
     LogWarning("chunk {:016x} could not be recovered yet: {}", chunk.value, ToString(recovered.error()));
   recovering_.erase(chunk);
   --recovering_now_;
-  // The next one, off this stack.
+  // Start the next recovery from the event loop, to avoid recursion.
   background_.Post([this] { RecoverSome(); });
 }
 

@@ -1,4 +1,4 @@
-// What chunkservers ask: REGISTER, HEARTBEAT, REPORT_BAD_REPLICA, MARKS.
+// Handles the chunkservers' requests REGISTER, HEARTBEAT, REPORT_BAD_REPLICA and MARKS.
 #pragma once
 
 #include <deque>
@@ -29,7 +29,8 @@ class DropSender;
 class Inventory;
 class Top;
 
-// Methods of chunkservers. Namespace thread; owner: ChunkService.
+// Handles chunkservers' registrations, heartbeats and reports about their replicas and disks. Namespace thread; owner:
+// ChunkService.
 class ServerOps : ChunkContext {
  public:
   ServerOps(const ChunkContext& context, RpcContext& rpc, Top& top, Recovery& recovery, BadReplicas& bad,
@@ -42,7 +43,7 @@ class ServerOps : ChunkContext {
         drops_(drops),
         inventory_(inventory) {}
   void Register();
-  // Loads the servers that the store knows.
+  // Loads the recorded chunkservers from the database into the registry.
   Task<Status> Start();
 
  private:
@@ -61,8 +62,8 @@ class ServerOps : ChunkContext {
   void RecoverSome();
   Task<void> RecoverOne(ChunkId chunk, RecoveryRequest request);
   uint32_t JitterMs() const;
-  // Whether that server answers at the address that it has told. kExists: another process answers there as that
-  // server. A `start_id` of 0 accepts any process.
+  // Checks that the chunkserver `uuid` answers a ping at `address`. Fails with kExists if it answers as a different
+  // process than `start_id`. A `start_id` of 0 accepts any process.
   Task<Status> ConnectBack(std::string address, std::string uuid, uint64_t start_id);
   void NoteTwin(ServerId server, std::string host);
   Task<void> ConnectBackLater(ServerId server, std::shared_ptr<Connection> connection, std::string address,
@@ -84,13 +85,16 @@ class ServerOps : ChunkContext {
 
   std::set<std::string> registering_;
   Turnstile registrations_{background_, 8};
-  // Chunks of which a replica is in doubt, in their order; servers report them again until they are recovered.
+  // The queue of chunks to recover because a replica may have lost writes or be an old copy. Servers repeat their
+  // reports until the chunk is recovered.
   std::deque<ChunkId> in_doubt_;
-  std::map<ChunkId, RecoveryRequest> recovering_;  // those waiting and those being recovered
+  std::map<ChunkId, RecoveryRequest> recovering_;  // the requests of queued and running recoveries
   size_t recovering_now_ = 0;
-  std::map<uint64_t, uint64_t> marks_;          // of data directories, by their ids: the highest that anybody has told
-  std::map<ServerId, SteadyTime> told_others_;  // when each server last got the marks of others
-  SteadyTime next_marks_{};                     // no answer to a report of marks leaves before
+  // The highest reported write counter of each data directory, by directory id. A lower one reveals an old copy.
+  std::map<uint64_t, uint64_t> marks_;
+  // When each server was last sent the write counters of other servers' data directories.
+  std::map<ServerId, SteadyTime> told_others_;
+  SteadyTime next_marks_{};  // when the latest reply to a MARKS report is due; spaces out those replies
 };
 
 }  // namespace shoal::meta

@@ -62,7 +62,8 @@ Status UnknownReplicas::Forget(View& view, ServerId server, ChunkId chunk, Insta
   return {};
 }
 
-// Most spare ones are left over from a crash, and wait only for the inventories of the other servers.
+// Schedules a search for deletable replicas within a few seconds. Most spare (already replaced) replicas are left over
+// from a crash, and can go as soon as the other servers have reported their replicas.
 void UnknownReplicas::LookSoon() {
   pause_ = kFirstSparePause;
   next_ = std::min(next_, std::chrono::steady_clock::now() + pause_);
@@ -101,7 +102,8 @@ Task<void> UnknownReplicas::Run() {
 }
 
 bool UnknownReplicas::Expiry::IsDue(const Key& key, const pb::UnknownRecord& record) const {
-  // While backups fail, the last good one stays beyond its time.
+  // A replica kept for a metadata backup also waits until a newer backup exists, because the last good backup is kept
+  // beyond its time while backups fail. Lack of space overrides this.
   if (record.until_ns())
     return (record.until_ns() <= needed_after_ns && record.since_ns() < newest_backup_ns) ||
            short_of_room.contains(key.number(0));

@@ -14,12 +14,13 @@ struct BackupMarks {
   std::atomic<uint64_t> scheduled{kAll};        // the highest chunk id in scheduled backups; 0 if none are made
   std::atomic<int64_t> scheduled_for_ns{0};     // how long a scheduled backup is kept
   std::atomic<uint64_t> manual{kAll};
-  // When the last manual backup of this metaserver began. The database may lack this time.
+  // When the last manual backup of this metaserver began. This time may not be stored in the database yet.
   std::atomic<int64_t> manual_ns{0};
   // These fields describe the backup stored on chunkservers. Namespace thread only.
   uint64_t cluster = 0;
   int64_t cluster_begun_ns = 0;  // when the last attempt to back up to chunkservers began
-  // The backup on chunkservers has all changes up to this time. INT64_MAX if there is no such backup.
+  // The backup on chunkservers has all changes up to this time. 0 if none is known yet; INT64_MAX if such backups are
+  // off.
   int64_t cluster_ns = INT64_MAX;
 };
 

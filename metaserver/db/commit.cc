@@ -8,7 +8,8 @@
 namespace shoal::meta {
 namespace {
 
-// Each group costs a write, a packet to each client, and a round to the standbys.
+// A batch that is not urgent is written when no other has come for kPatience, and after kLongestPatience at the latest.
+// Grouping pays, since each group costs a write, a packet to each client, and a round trip to the standbys.
 constexpr Duration kPatience = 2ms, kLongestPatience = 8ms;
 
 }  // namespace
@@ -115,7 +116,7 @@ void Commit::StepDurable(TxnId txn) {
 }
 
 void Commit::Insert(std::deque<Waiter>& waiters, Waiter waiter) {
-  // Nearly always at the end.
+  // Keep the waiters sorted by transaction. Search from the end, where a new one nearly always belongs.
   auto place = waiters.end();
   while (place != waiters.begin() && std::prev(place)->txn > waiter.txn) --place;
   waiters.insert(place, std::move(waiter));

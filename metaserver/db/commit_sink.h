@@ -13,7 +13,7 @@ class WriteBatch;
 namespace shoal::meta {
 
 // Stores groups of metadata transactions: either directly in LevelDB (db_writer.h), or first in the logs of all in-sync
-// metaservers and then in LevelDB (standby/primacy.h). All methods are called on the event loop.
+// metaservers and then in LevelDB (txn/primacy.h). All methods are called on the event loop.
 class CommitSink {
  public:
   // Callbacks for the sink's progress. They run on the event loop, possibly from within a call to the sink.

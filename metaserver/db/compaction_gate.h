@@ -14,9 +14,10 @@ class Env;
 
 namespace shoal::meta {
 
-// Delays LevelDB's read-triggered compactions. LevelDB compacts a table once a few hundred reads have searched it in
-// vain, even if its filter answered them (Version::UpdateStats in its db/version_set.cc), and no option turns that off.
-// In a large database, lookups would thus rewrite about 80 MB over and over, at seconds of CPU time each.
+// Delays LevelDB's read-triggered compactions. LevelDB compacts a table once enough reads (one per 16 KiB of its size)
+// have searched it in vain, even if its filter answered them (Version::UpdateStats in its db/version_set.cc), and no
+// option turns that off. In a large database, lookups would thus rewrite about 80 MB over and over, at seconds of CPU
+// time each.
 //
 // All of LevelDB's background work is scheduled through this class. Work that writes made necessary starts at once,
 // other work after a pause. Owner: the LogTracker. Any thread, but only one at a time may call Guard.

@@ -33,7 +33,7 @@ class Cursor {
   std::string_view value() const { return ViewOf(it_->value()); }
 
   // Returns kCancelled if the scan was stopped, or kIo if something was unreadable. Damage is reported to the
-  // DamageWatch only when this is called.
+  // DamageWatch only when this or db_status() is called.
   Status status() const;
   leveldb::Status db_status() const { return it_->status(); }
 

@@ -22,7 +22,8 @@ class DamageWatch {
   // synchronously on the reporting thread, and must not call this object. An empty function removes the listener.
   void Listen(std::function<void(const std::string&)> listener);
 
-  // Wraps `db`, so that each read or write that fails with a corruption error is reported here before it returns.
+  // Wraps `db`, so that a read or write that fails with a corruption error is reported here before it returns. An
+  // iterator's error is reported when its status() is called. Cache-only reads (CachedReadsOnly) are not reported.
   std::unique_ptr<leveldb::DB> Watch(std::unique_ptr<leveldb::DB> db);
 
  private:

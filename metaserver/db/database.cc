@@ -30,7 +30,8 @@ namespace {
 
 constexpr size_t kBlockCache = 64 << 20;
 
-// LevelDB keeps no errno, only the C library's text of it. For a lock of the same process it has words of its own.
+// Returns whether `status` was caused by errno `error`. LevelDB keeps only the error's text, so this compares text.
+// LevelDB's own message for a lock already held by this process counts as EAGAIN.
 bool IsErrno(const leveldb::Status& status, int error) {
   const std::string text = status.ToString();
   return text.contains(::strerror(error)) || (error == EAGAIN && text.ends_with("already held by process"));
@@ -52,8 +53,8 @@ Status Translate(const leveldb::Status& status, const std::string& dir) {
                   owner ? "; if the files belong to another user, give them to the metaserver's with chown -R" : ""));
 }
 
-// A directory that holds something else is not for us, and one that has lost its state gets no new one. New ones are
-// durable before anything in them can be.
+// Creates the data directory, durably, if it is missing. Refuses a directory that has no metadata but has other files:
+// it is either somebody else's, or has lost its metadata and must not get a new, empty file system.
 Status PrepareDirectory(Files& files, const std::string& dir) {
   TRY(MakeDirectories(files, dir));
   if (HasState(dir, files)) return {};
@@ -131,7 +132,8 @@ Result<std::unique_ptr<Database>> Database::Open(const MetaServerOptions& option
   return database;
 }
 
-// A database that has lost everything has no cluster record either.
+// Fails if the database ends before the last transaction that a separate file records as durable. A database without a
+// cluster record is checked too, since it may have lost all its records.
 Status Database::CheckMark(const MetaServerOptions& options) const {
   const std::optional<DurableMark::Mark> mark = DurableMark::Read(*options.files.files, options.data_dir);
   if (!mark || last_.txn() >= mark->txn) return {};

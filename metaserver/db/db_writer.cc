@@ -15,8 +15,8 @@ namespace shoal::meta {
 namespace {
 
 constexpr auto kSpin = 50us;  // the writer thread polls for more work this long before it sleeps
-// Once this many bytes were written to the current 16 MiB memtable (database.cc), writes move from the event loop to
-// the writer thread, since LevelDB may block when the memtable fills.
+// Once this many bytes were written to the current 16 MiB memtable (`write_buffer_bytes` in options.h), writes move
+// from the event loop to the writer thread, since LevelDB may block when the memtable fills.
 constexpr size_t kQuickBytes = 7 << 20;
 // A write batch of more bytes than this goes to the writer thread, since writing it on the event loop would cost more
 // than the handoff.

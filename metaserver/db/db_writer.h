@@ -19,11 +19,11 @@ namespace shoal::meta {
 class LogTracker;  // tracks LevelDB's current log file (metaserver/db/meta_env.h)
 
 // Writes metadata transactions to LevelDB. It writes directly on the event loop while that takes only microseconds: one
-// system call and some memtable insertions. When LevelDB might block (the memtable is filling up, level 0 has many
-// files, or the last write was slow), a writer thread takes over. Another thread syncs the log on request, and at least
-// every `sync_interval`. Stop writes what is queued, and syncs. A failed write or sync is permanent, and is reported as
-// kReadOnly with advice for the operator. Owner: Core or, with standbys, the object that manages this metaserver's
-// disk.
+// system call and some memtable insertions. A writer thread takes over for large batches, and when LevelDB might block
+// (the memtable is filling up, level 0 has many files, or the last write was slow). Another thread syncs the log on
+// request, and at least every `sync_interval`. Stop writes what is queued, and syncs. A failed write or sync is
+// permanent, and is reported as kReadOnly with advice for the operator. Owner: Core or, with standbys, the object that
+// manages this metaserver's disk.
 class DbWriter final : public CommitSink {
  public:
   DbWriter(EventLoop& loop, leveldb::DB* db, LogTracker* log, Duration sync_interval);

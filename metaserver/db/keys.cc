@@ -56,7 +56,8 @@ const char* KindName(KeyKind kind) {
   return "unknown record";
 }
 
-// The three groups of four kinds are in the same order.
+// Returns the key kind that corresponds to `kind` in the group that begins with `first`. The three groups (live
+// records, version lists, past records) each list inode, directory entries, xattrs and extent in that order.
 KeyKind InGroupOf(KeyKind first, KeyKind kind) {
   return static_cast<KeyKind>(static_cast<int>(first) | (static_cast<int>(kind) & 3));
 }

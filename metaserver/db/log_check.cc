@@ -20,7 +20,7 @@
 namespace shoal::meta {
 namespace {
 
-// Keeps what is cut off beside the file, and cuts.
+// Truncates the file to `keep` bytes, after saving the rest in `path`.cut.
 Status CutFile(Files& files, const std::string& path, size_t keep) {
   TRY_ASSIGN(const std::string whole, ReadSmallFile(files, path, SIZE_MAX));
   const std::string_view bytes = std::string_view(whole).substr(keep);
@@ -45,7 +45,7 @@ Result<std::vector<LogFile>> FindLogs(Files& files, const std::string& dir) {
   for (const std::string& name : names) {
     uint64_t number = 0;
     auto [end, bad] = std::from_chars(name.data(), name.data() + name.size(), number);
-    if (bad != std::errc() || std::string_view(end) != ".log") continue;  // none of LevelDB's
+    if (bad != std::errc() || std::string_view(end) != ".log") continue;  // not a LevelDB log
     logs.push_back({number, dir + "/" + name});
   }
   std::sort(logs.begin(), logs.end(), [](const LogFile& a, const LogFile& b) { return a.number < b.number; });
@@ -57,14 +57,14 @@ Error Damaged(const std::string& path, const std::string& what) {
                                                 path, what, HowToRestore(path.substr(0, path.rfind('/'))))};
 }
 
-// Cuts off a damaged last record. Logs before the first that it names are in tables, even if they come
-// back. Damage in front of a good record is left to LevelDB, which refuses it.
+// Reads LevelDB's manifest, and cuts off its last record if that is damaged. Returns an empty Manifest if it is missing
+// or damaged elsewhere; that is reported by CheckFiles or by LevelDB.
 Result<Manifest> CheckManifest(Files& files, const std::string& dir) {
   Result<std::string> path = CurrentManifest(files, dir);
   Result<Manifest> manifest = path ? ReadManifest(files, *path) : Fail(path.error());
   if (!manifest) {
     const bool disk = manifest.error().code != ErrorCode::kNotFound && manifest.error().code != ErrorCode::kCorrupt;
-    return disk ? manifest : Manifest();  // CheckFiles or LevelDB says so
+    return disk ? manifest : Manifest();  // CheckFiles or LevelDB reports a missing or corrupt manifest
   }
   if (!manifest->damaged_at) return manifest;
   if (!manifest->only_its_end) return Manifest();
@@ -74,7 +74,8 @@ Result<Manifest> CheckManifest(Files& files, const std::string& dir) {
   return manifest;
 }
 
-// LevelDB would replay any log that has the right name, also an older one or another database's.
+// Checks that the first sequence number of the oldest live log fits the manifest. LevelDB would replay any log that has
+// the right name, even an older one or another database's.
 Status CheckBeginning(const Manifest& manifest, const LogFile& log, std::string_view bytes) {
   LogReader reader(bytes);
   LogRecord first;
@@ -86,7 +87,8 @@ Status CheckBeginning(const Manifest& manifest, const LogFile& log, std::string_
                           manifest.path, HowToRestore(log.path.substr(0, log.path.rfind('/')))));
 }
 
-// The last transaction that the tables have.
+// Returns the last transaction in LevelDB's tables, ignoring its logs. Opens a temporary copy of the database to read
+// it.
 Result<uint64_t> TxnOfTables(const std::string& dir, StateFiles files) {
   TRY_ASSIGN(bool there, files.files->Exists(dir + "/CURRENT"));
   if (!there) return 0;
@@ -111,28 +113,30 @@ Status CheckLogs(const std::string& dir, StateFiles state) {
   if (!there) return {};
   TRY_ASSIGN(const Manifest manifest, CheckManifest(files, dir));
   TRY_ASSIGN(std::vector<LogFile> logs, FindLogs(files, dir));
+  // Ignore the logs whose contents the manifest says are already in tables, even if their files have reappeared.
   std::erase_if(logs, [&](const LogFile& log) { return log.number < manifest.first_log; });
   uint64_t last = 0;  // transaction of the last good record
   const LogFile* bad = nullptr;
   size_t keep = 0;
   for (const LogFile& log : logs) {
     TRY_ASSIGN(std::string bytes, ReadSmallFile(files, log.path, SIZE_MAX));
-    // An older log was synced before anything was written to this one.
+    // A log is synced before the next one is written to. So if a later log has data, the damage is in a durable part.
     if (bad && !bytes.empty()) return Fail(Damaged(bad->path, fmt::format("at byte {}", keep)));
     TRY(CheckBeginning(manifest, log, bytes));
     LogReader reader(bytes);
     LogRecord record;
     while (reader.Next(&record)) {
       if (reader.damaged()) {
-        // Behind damage only one thing counts: was what is missing known to be durable? A log that is damaged from its
-        // begin on does not say what was before it.
+        // Records after the damage matter only as evidence: fail if one shows that a lost transaction was durable. If
+        // no good record came before the damage, take the last surviving transaction from the tables.
         if (record.durable > last && last == 0) {
           TRY_ASSIGN(last, TxnOfTables(dir, state));
         }
         if (record.durable > last) return Fail(Damaged(log.path, fmt::format("at byte {}", reader.damaged_at())));
         continue;
       }
-      // A start of the metaserver steps over numbers, and says what went before.
+      // Transaction numbers must be consecutive, except that a metaserver start skips some. The first record after such
+      // a gap names its predecessor in `previous`.
       const bool follows = record.first_txn == last + 1 || (record.previous != 0 && record.previous == last);
       if (last != 0 && record.first_txn != 0 && !follows) {
         return Fail(Damaged(log.path, fmt::format("transaction {} follows {}", record.first_txn, last)));

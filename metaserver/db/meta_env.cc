@@ -49,7 +49,8 @@ const leveldb::Comparator* CountingComparator() {
 
 uint64_t ComparisonsOfThread() { return key_comparisons; }
 
-// Only its log tells that LevelDB makes a write wait for a compaction (DBImpl::MakeRoomForWrite in db/db_impl.cc).
+// Detects write stalls by watching LevelDB's info log. Its "waiting..." messages are the only sign that a write waits
+// for a compaction (DBImpl::MakeRoomForWrite in LevelDB's db/db_impl.cc).
 class StallLogger : public leveldb::Logger {
  public:
   explicit StallLogger(leveldb::Logger* log) : log_(log) {}
@@ -62,7 +63,7 @@ class StallLogger : public leveldb::Logger {
   const std::unique_ptr<leveldb::Logger> log_;
 };
 
-// A table that is being written.
+// A LevelDB table file that is being written; adds the bytes appended to a counter.
 class CountedTable : public leveldb::WritableFile {
  public:
   CountedTable(leveldb::WritableFile* file, Counter& bytes) : file_(file), bytes_(bytes) {}
@@ -79,13 +80,13 @@ class CountedTable : public leveldb::WritableFile {
   Counter& bytes_;
 };
 
-// A table. Any thread.
+// Reads a LevelDB table file with pread. Any thread.
 class TableFile : public leveldb::RandomAccessFile {
  public:
   TableFile(std::unique_ptr<DiskFile> file, std::string path) : file_(std::move(file)), path_(std::move(path)) {}
 
-  // LevelDB never asks for more than the table had when it was written. What can't be read is damaged, whatever the
-  // disk calls it.
+  // Reports any failed or short read as corruption, whatever the disk's error. A short read means that the file was
+  // truncated, since LevelDB never reads beyond the size that it wrote.
   leveldb::Status Read(uint64_t offset, size_t n, leveldb::Slice* result, char* scratch) const override {
     *result = leveldb::Slice();
     const std::span<uint8_t> into(reinterpret_cast<uint8_t*>(scratch), n);
@@ -101,18 +102,20 @@ class TableFile : public leveldb::RandomAccessFile {
   const std::string path_;
 };
 
-// LevelDB's own Env, with an ear for new files. Belongs to the LogTracker; LevelDB's threads call it.
+// The Env given to LevelDB, which syncs when files are created and reads tables with pread. Owned by the LogTracker;
+// called on LevelDB's thread and on the threads that use the database.
 class MetaEnv : public leveldb::EnvWrapper {
  public:
   MetaEnv(LogTracker* tracker, leveldb::Env* env) : EnvWrapper(env), tracker_(tracker) {}
 
   leveldb::Status NewRandomAccessFile(const std::string& path, leveldb::RandomAccessFile** table) override {
     *table = nullptr;
-    // LevelDB does not remember this (TableCache::FindTable in its db/table_cache.cc). It would keep a table without
-    // its filter, if only that could not be read (Table::ReadMeta in table/table.cc).
+    // Refuse to open a table on a thread that must not wait for the disk. If only its filter could not be read, LevelDB
+    // would keep the table open without one (Table::ReadMeta). The refusal is harmless, since LevelDB does not cache
+    // errors (TableCache::FindTable).
     if (cached_reads_only) return leveldb::Status::IOError(path, "it is not open");
     Result<std::unique_ptr<DiskFile>> file = tracker_->OpenToRead(path);
-    const bool passes = !file && file.error().code == ErrorCode::kOverloaded;  // no descriptors left
+    const bool passes = !file && file.error().code == ErrorCode::kOverloaded;  // out of descriptors, which is temporary
     if (!file) {
       return passes ? leveldb::Status::IOError(file.error().message)
                     : leveldb::Status::Corruption(file.error().message);
@@ -157,7 +160,7 @@ class MetaEnv : public leveldb::EnvWrapper {
     return leveldb::Status::OK();
   }
 
-  // LevelDB sleeps only to slow a write down.
+  // LevelDB sleeps only to slow a write down, so count the sleep as a write stall.
   void SleepForMicroseconds(int time) override {
     NoteStall();
     target()->SleepForMicroseconds(time);
@@ -181,11 +184,11 @@ LogTracker::~LogTracker() = default;
 leveldb::Env* LogTracker::env() { return env_.get(); }
 
 Status LogTracker::Rotated(const std::string& path) {
-  // The old log first: batches in the new one must not be durable without those before them.
+  // Sync the old log first: batches in the new log must not become durable before earlier ones.
   TRY(Sync());
   TRY(SyncNames());
   TRY_ASSIGN(std::shared_ptr<DiskFile> log, files_.Open(path, Files::Mode::kRead));
-  if (rotations() > 0) compactions_.Rotated();  // the first log follows no memory table
+  if (rotations() > 0) compactions_.Rotated();  // the first log comes from opening, not from a full memtable
   const MutexLock lock(mutex_);
   rotations_.fetch_add(1, std::memory_order_relaxed);
   log_ = std::move(log);
@@ -215,7 +218,8 @@ Status LogTracker::CheckLog() {
   const bool same = std::exchange(checked_path_, path) == path;
   const bool shorter = std::exchange(checked_size_, size) > size && same;
   lock.Lock();
-  if (path != path_ || !(gone || shorter)) return {};  // LevelDB deletes a log some time after it has begun the next
+  // Ignore the result if LevelDB has begun a new log meanwhile, since it then deletes the old one itself.
+  if (path != path_ || !(gone || shorter)) return {};
   return Fail(ErrorCode::kCorrupt,
               path + (gone ? " was deleted or replaced" : " was cut short") + " while it was written");
 }
@@ -244,7 +248,7 @@ void LogTracker::ReleaseFile(const void* reader, const std::string& name) {
 }
 
 int TablesToKeepOpen() {
-  constexpr size_t kMost = 50000;  // SanitizeOptions in LevelDB's db/db_impl.cc
+  constexpr size_t kMost = 50000;  // LevelDB's maximum (SanitizeOptions in its db/db_impl.cc)
   return static_cast<int>(std::min(AllowDescriptors(4 * kMost) / 4, kMost));
 }
 

@@ -23,14 +23,14 @@ class Env;
 
 namespace shoal::meta {
 
-// Wraps LevelDB's Env. LevelDB itself never syncs a log that it leaves behind when its memory table is full, nor in
-// time the directory: when a log is made, before a manifest names a table, before it deletes what only the manifest of
-// before needed. Here all that is done when a log or a table is made, and when a manifest has become the current one.
-// Tables are read with pread: LevelDB's own way is to map them, and then a sector that can't be read ends the process
-// (SIGBUS) instead of a call. So each table that LevelDB keeps open has a descriptor.
+// Wraps LevelDB's Env to add the syncs that LevelDB omits. When a new log is created, it syncs the previous log and the
+// directory. It also syncs the directory when a table is created, before a manifest can name it, and when CURRENT is
+// replaced, before the old manifest's files are deleted.
 //
-// Sync makes everything that was written before the call durable. Owner: MetaServer; outlives the database. Sync is
-// called on any thread.
+// Tables are read with pread, so each open table uses a file descriptor. LevelDB would map them, and an unreadable
+// sector would then kill the process with SIGBUS.
+//
+// Must outlive the database. Sync may be called on any thread.
 class LogTracker {
  public:
   explicit LogTracker(std::string dir, StateFiles files = {});
@@ -39,21 +39,23 @@ class LogTracker {
   const std::string& dir() const { return dir_; }
   leveldb::Env* env();
   CompactionGate& compactions() { return compactions_; }
-  // fdatasync of the current log. An error is final: pages that failed to reach the disk are marked clean.
+  // Makes all earlier writes durable, by an fdatasync of the current log. Don't retry after an error: the kernel marks
+  // the pages that failed to reach the disk as clean.
   Status Sync();
-  // kCorrupt: the log that is being written was deleted, replaced or cut short. On one thread at a time.
+  // Fails with kCorrupt if the current log was deleted or replaced, or has shrunk since the last call. Call on one
+  // thread at a time.
   Status CheckLog();
-  // How many logs were begun so far: changes when LevelDB's memory table was full.
+  // Returns how many logs have been begun so far. LevelDB begins one when it opens, and whenever its memtable is full.
   uint64_t rotations() const { return rotations_.load(std::memory_order_relaxed); }
-  // From now on stalls and the bytes of new tables are counted there. It outlives this.
+  // Starts counting write stalls and the bytes of new tables in `metrics`, which must outlive this object.
   void ReportTo(Metrics& metrics);
-  // After a write, on its thread: counts it if LevelDB has made it wait.
+  // Records the stall time if LevelDB delayed the last write. Call after each write, on the thread that made it.
   void Wrote();
-  // For a reader of the database's files: LevelDB deletes none of these names, or with nothing given, no file at all.
-  // It catches up after its next compaction.
+  // Keeps LevelDB from deleting the named files while `reader` needs them. nullopt protects all files; an empty set
+  // ends the protection. LevelDB makes up for skipped deletions after a later compaction.
   void KeepFiles(const void* reader, std::optional<std::set<std::string>> names);
   void ReleaseFile(const void* reader, const std::string& name);
-  // Tests: the next syncs fail.
+  // For tests: makes all further calls of Sync fail.
   void FailSyncsForTest();
 
  private:
@@ -69,11 +71,11 @@ class LogTracker {
   CompactionGate compactions_;
   std::unique_ptr<leveldb::Env> env_;
   Mutex mutex_;
-  // Opened a second time; closed by the last of those who sync it.
+  // Our own descriptor of the current log; shared, so that a Sync can outlast a log switch.
   std::shared_ptr<DiskFile> log_ SHOAL_GUARDED_BY(mutex_);
   std::string path_ SHOAL_GUARDED_BY(mutex_);
   bool fail_ SHOAL_GUARDED_BY(mutex_) = false;
-  std::string checked_path_;  // by CheckLog
+  std::string checked_path_;  // the log that CheckLog examined last
   uint64_t checked_size_ = 0;
   std::atomic<uint64_t> rotations_{0};
   std::atomic<Histogram*> stalls_{nullptr};
@@ -82,26 +84,25 @@ class LogTracker {
   std::map<const void*, std::optional<std::set<std::string>>> kept_ SHOAL_GUARDED_BY(kept_mutex_);
 };
 
-// While one lives, LevelDB's reads on its thread fail rather than wait for the disk: they use only tables that are
-// open, and pages that the kernel has.
+// While an instance exists, LevelDB's reads on this thread fail rather than wait for the disk. They use only tables
+// that are already open, and pages in the kernel's cache.
 class CachedReadsOnly {
  public:
   CachedReadsOnly();
   ~CachedReadsOnly();
-  static bool applies();  // on this thread
+  static bool applies();  // returns whether an instance exists on this thread
   CachedReadsOnly(const CachedReadsOnly&) = delete;
   CachedReadsOnly& operator=(const CachedReadsOnly&) = delete;
 };
 
-// LevelDB's own order of keys, under its name. It counts its calls, which is the only way to learn how many deleted
-// records an iterator has passed over.
+// Returns a comparator with the order and name of LevelDB's default one, which counts its calls per thread. LevelDB
+// offers no other way to learn how many deleted records an iterator has skipped.
 const leveldb::Comparator* CountingComparator();
 uint64_t ComparisonsOfThread();
 
-// How many LevelDB may keep open (Options::max_open_files): a quarter of the descriptors that the system lets this
-// process have, up to LevelDB's limit; half are for connections. With fewer than there are tables, a read that is not
-// cached first has to read the index and the filter of its table again: some 2% of the table, which is also what an
-// open one costs in memory.
+// Returns the value for LevelDB's max_open_files: a quarter of this process's descriptor limit (half is for
+// connections), up to LevelDB's maximum of 50,000. If there are more tables, a read from a closed one must first reload
+// its index and filter. Those are about 2% of the table, which is also the memory that an open table takes.
 int TablesToKeepOpen();
 
 }  // namespace shoal::meta

@@ -49,8 +49,8 @@ class MetadataScrubber {
   // Starts scrubbing, unless the rate is 0. Besides the scheduled passes, all tables are checked after the start and
   // between passes, more often the smaller the database is.
   void Start();
-  // Starts scrubbing on a metaserver in a group with standbys, with a first check at full speed. A standby reads
-  // nothing, and would otherwise find damage only when it takes over.
+  // Starts scrubbing on a metaserver in a group with standbys, with a first check at full speed. A standby serves no
+  // reads, and might otherwise find damage only when it takes over.
   void StartForMember();
   // Returns whether no damage is known and StartForMember's full-speed check, if any, has finished. With scrubbing off,
   // there is no such check.

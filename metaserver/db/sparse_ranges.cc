@@ -8,8 +8,8 @@
 namespace shoal::meta {
 namespace {
 
-// A range is remembered if stepping over its tombstones took this many key comparisons. A seek in the largest database
-// takes a few hundred.
+// A range is worth remembering if stepping over its tombstones took at least this many key comparisons. A seek in the
+// largest database takes a few hundred.
 const uint64_t kWorthNoting = TestCap<uint64_t>(2000);
 // The most keys and ranges to remember (80 MB). Beyond that, all are discarded, and scans must find the
 // tombstone-filled ranges again.

@@ -23,7 +23,7 @@ constexpr size_t kWriteBuffer = 16 << 20, kToolBlockCache = 32 << 20;
 constexpr int kBloomBits = 10;
 constexpr size_t kCopyPiece = 1 << 20;
 
-// Tables are never changed once they are complete.
+// Copies a database file. A table is hard-linked instead if possible, since LevelDB never changes a finished table.
 Status LinkOrCopy(Files& files, const std::string& from, const std::string& to) {
   bool table = from.ends_with(".ldb") || from.ends_with(".sst");
   if (table && files.Link(from, to)) return {};
@@ -38,11 +38,12 @@ Status LinkOrCopy(Files& files, const std::string& from, const std::string& to) 
   }
 }
 
-// LevelDB opens nothing where a table is missing: an empty one is as unreadable.
+// Creates an empty file for each table that the manifest names but that is missing. LevelDB can then open the database,
+// and only reads of those tables fail.
 Status FillGaps(Files& files, const std::string& db) {
   Result<std::string> path = CurrentManifest(files, db);
   Result<Manifest> manifest = path ? ReadManifest(files, *path) : Fail(path.error());
-  if (!manifest) return {};  // LevelDB says so
+  if (!manifest) return {};  // opening the database reports this error
   for (const auto& [number, keys] : manifest->tables) {
     const std::string table = fmt::format("{}/{:06}.ldb", db, number);
     TRY_ASSIGN(bool there, files.Exists(table));
@@ -59,7 +60,8 @@ void ReplaceText(std::string* text, const std::string& what, const std::string& 
   }
 }
 
-// Of the copy scratch/db, which nobody knows, as if it were the original.
+// Rewrites the paths in an error about the temporary copy scratch/db, so that they name the original, which the user
+// knows.
 Error InOriginal(Error error, const std::string& scratch, const std::string& original) {
   ReplaceText(&error.message, scratch + "/db", original);
   ReplaceText(&error.message, scratch, original.substr(0, original.rfind('/')));
@@ -86,7 +88,7 @@ leveldb::Options LevelDbOptions(LogTracker& log, leveldb::Cache* cache, size_t w
   options.env = log.env();
   options.write_buffer_size = write_buffer_bytes;
   options.comparator = CountingComparator();
-  options.max_file_size = 16 << 20;  // so that the tables that can be open hold 800 GB
+  options.max_file_size = 16 << 20;  // so that the 50,000 tables that can be open hold 800 GB
   options.max_open_files = TablesToKeepOpen();
   options.block_cache = cache;
   options.filter_policy = filter;
@@ -106,7 +108,7 @@ Result<std::unique_ptr<StateDb>> StateDb::Open(const std::string& dir, Mode mode
   leveldb::Status opened = leveldb::DB::Open(options, dir, &db);
   state->db_.reset(db);
   if (opened.ok()) return state;
-  // Invalid: without CURRENT.
+  // LevelDB reports a missing CURRENT file as an invalid argument; treat that as corruption.
   auto code = opened.IsCorruption() || opened.IsInvalidArgument() ? ErrorCode::kCorrupt : ErrorCode::kIo;
   return Fail(code, fmt::format("the metadata in {} can't be opened: {}", dir, opened.ToString()));
 }

@@ -15,9 +15,11 @@
 namespace shoal::meta {
 namespace {
 
-constexpr size_t kMinRecords = 1024;  // never evicted below this: what an attempt has just fetched stays
+// Eviction leaves at least this many records, so that an operation's retry still finds those just fetched for it.
+constexpr size_t kMinRecords = 1024;
 constexpr size_t kMaxFresh = 200000;
-// Bytes in memory, with what malloc adds: of an entry, and of a decoded record beside twice its encoded size.
+// Estimated bytes of memory, including malloc's overhead. Each cache entry costs kEntryCost; its decoded record adds
+// kRecordCost plus twice its encoded size.
 constexpr uint32_t kEntryCost = 112, kRecordCost = 112;
 
 void Unlink(StoreEntry* entry) {
@@ -37,11 +39,11 @@ KeyKind FreshKindOf(KeyKind kind) {
     case KeyKind::kSlot: return KeyKind::kSession;
     case KeyKind::kBackref:
     case KeyKind::kWork: return KeyKind::kChunk;
-    default: return KeyKind::kCommit;  // none
+    default: return KeyKind::kCommit;  // stands for "no owning inode, session or chunk"
   }
 }
 
-// A record as it is stored. Empty: there is none.
+// A serialized record, or nullopt if the key is absent.
 using Encoded = std::optional<std::string>;
 
 Result<Encoded> ReadCold(leveldb::DB& db, const Key& key) {
@@ -53,8 +55,8 @@ Result<Encoded> ReadCold(leveldb::DB& db, const Key& key) {
               "reading " + key.ToString() + ": " + status.ToString());
 }
 
-// On the loop, like all else that makes records: glibc's malloc gives other threads arenas of their own, and would not
-// use there what the evicted records have left free here. Null: there is none.
+// Parses a record that was read; returns null if the key is absent. Call on the event loop, where evicted records are
+// freed. glibc's malloc gives each thread its own arena, so a reader thread could not reuse that memory.
 Result<std::unique_ptr<Message>> Decode(const ColdKey& cold, const Result<Encoded>& read) {
   if (!read) return Fail(read.error());
   if (!*read) return nullptr;
@@ -65,7 +67,7 @@ Result<std::unique_ptr<Message>> Decode(const ColdKey& cold, const Result<Encode
 
 }  // namespace
 
-// A Fetch that waits.
+// The state of one Fetch call that waits for its keys to be read.
 struct Store::FetchState {
   explicit FetchState(EventLoop& loop) : done(loop) {}
   size_t pending = 0;
@@ -73,10 +75,10 @@ struct Store::FetchState {
   OneShot<int> done;
 };
 
-// Keys on their way through the pool.
+// A batch of keys that a reader thread reads from LevelDB, and the results.
 struct Store::Load {
   std::vector<ColdKey> keys;
-  std::vector<Result<Encoded>> read;  // ends with the first error
+  std::vector<Result<Encoded>> read;  // one result per key, up to and including the first error
 };
 
 Store::Store(EventLoop& loop, leveldb::DB* db, const Options& options, Metrics& metrics)
@@ -160,7 +162,7 @@ void Store::Evict() {
 }
 
 void Store::EvictOne(StoreEntry* entry) {
-  const Key key = *entry->key;  // the entry goes with its own key
+  const Key key = *entry->key;  // copied, because erasing the entry frees its key
   KeyKind kind = FreshKindOf(key.kind());
   if (entry->record && kind != KeyKind::kCommit) fresh_.erase(Fresh{kind, key.number(0)});
   bytes_ -= entry->cost;
@@ -249,7 +251,9 @@ void Store::Loaded(Load& load) {
       SetRecord(Insert(load.keys[i].key), std::move(records[i]));
     }
     for (auto& waiter : loading.waiters) {
-      if (i == records.size()) waiter->status = status;  // who waits for a later key asks again
+      // Only the waiters for the key that failed get the error. Later keys stay unloaded, and their waiters fetch
+      // again.
+      if (i == records.size()) waiter->status = status;
       if (--waiter->pending == 0) waiter->done.Set(0);
     }
   }
@@ -277,7 +281,8 @@ std::vector<ScannedRecord> Store::Overlay(const Key& start, const Key& end) {
 
 namespace {
 
-// One scan on a pool thread: LevelDB's snapshot, with the overlay's records in place of its own.
+// Runs one scan, on a reader thread. Merges LevelDB's snapshot with `overlay`, the changes that may not have reached
+// LevelDB yet, which take precedence.
 Result<Store::ScanResult> RunScan(const DbReader& reader, const Store::ScanOptions& options,
                                   std::vector<ScannedRecord>& overlay, SparseRanges& sparse) {
   SparseCursor cursor(reader, {options.start, options.end}, sparse);
@@ -290,11 +295,11 @@ Result<Store::ScanResult> RunScan(const DbReader& reader, const Store::ScanOptio
     if (from_db && from_overlay) {
       int order = cursor.key_bytes().compare(overlay[next].key.view());
       from_overlay = order >= 0;
-      if (order == 0) cursor.Next();  // the overlay's is newer
+      if (order == 0) cursor.Next();  // skip the database's record: the overlay's is newer
       from_db = order < 0;
     }
     Key key = from_overlay ? overlay[next].key : cursor.key();
-    // Without a filter, an empty result must mean an empty range.
+    // Apply max_steps only with a filter. Without one, callers take an empty result to mean that the range is empty.
     if ((options.filter && ++steps > options.max_steps) || result.records.size() >= options.max_records ||
         bytes >= options.max_bytes) {
       result.next = key;
@@ -328,7 +333,7 @@ Task<Result<Store::ScanResult>> Store::Scan(ScanOptions options) {
     const uint64_t before = ComparisonsOfThread();
     result = RunScan({db_, snapshot->get()}, options, overlay, *sparse_);
     scan_work_.Add(ComparisonsOfThread() - before);
-    snapshot.reset();  // takes LevelDB's lock
+    snapshot.reset();  // released on this thread, because that takes LevelDB's lock
   };
   const auto under_way = scans_.insert(logged_);
   co_await pool_->Await(loop_, scan);

@@ -5,8 +5,8 @@
 
 namespace shoal::meta {
 
-// Returns read options that verify every block's checksum. By default LevelDB verifies only a table's index, and would
-// return a record with a flipped bit.
+// Returns read options that verify every block's checksum. With its default read options, LevelDB would return a record
+// with a flipped bit.
 inline leveldb::ReadOptions Verified(const leveldb::Snapshot* snapshot = nullptr, bool fill_cache = true) {
   leveldb::ReadOptions options;
   options.verify_checksums = true;

@@ -24,7 +24,7 @@ class History {
   void Take(uint32_t seconds, const pb::TopResponse& filled);
 
   // Read and write the history file in the data directory `dir`, without syncing. Save takes the output of Encode. Both
-  // block, and log errors instead of returning them.
+  // block. Save logs its errors; Load ignores an unreadable file, and logs a damaged one.
   void Load(Files& files, const std::string& dir);
   static void Save(Files& files, const std::string& dir, const std::string& bytes);
 

@@ -19,8 +19,8 @@ class FeedExpiry {
   void Tick();
 
  private:
-  // Returns whether change feed `id` has anything to delete, because it is too large, has records that are too old, or
-  // was turned off. `oldest_ns` is the time of its oldest record, or any earlier time.
+  // Returns whether change feed `id` may have anything to delete, because it is too large, has records that are too
+  // old, or was turned off. `oldest_ns` is the time of its oldest record, or any earlier time.
   bool IsDue(uint64_t id, const pb::FeedState& feed, int64_t oldest_ns) const;
   void ShareDisk();
   Task<void> Run();

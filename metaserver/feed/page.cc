@@ -29,8 +29,9 @@ bool IsGatewaysOwn(const std::string& path) {
   return path.contains(kGatewayDirectory) && ("/" + path + "/").contains("/" + std::string(kGatewayDirectory) + "/");
 }
 
-// Classifies `path` relative to the requested path `wanted`. A path that the reader may not see is kHidden even outside
-// `wanted`; otherwise the reader could guess hidden names by requesting paths.
+// Classifies `path` relative to the requested path `wanted`. The S3 gateway's own directory is left out unless it was
+// requested. Any other path that the reader may not see is kHidden, even outside `wanted`; otherwise the reader could
+// guess hidden names by requesting paths.
 End EndOf(PastNames::Path path, const std::string& wanted) {
   if (path.text && IsGatewaysOwn(*path.text) && !IsGatewaysOwn(wanted)) return {};
   if (!path.visible) return {End::kHidden};

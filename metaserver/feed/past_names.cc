@@ -174,7 +174,7 @@ void PastNames::AddMove(Node& node, uint64_t number, pb::FeedMove move) const {
 }
 
 // Finds the current names of `inodes` by scanning `directory`. Caches the hash of every name that it passes in
-// `hints_`, so that later reads of the feed need no scan.
+// `hints_`, so that later reads of the feed usually need no scan.
 Task<Status> PastNames::Search(InodeId directory, std::set<InodeId> inodes) {
   std::vector<std::pair<InodeId, std::string>> found;
   auto note = [&](InodeId, const pb::DentryRecord& entry) {

@@ -24,8 +24,8 @@ class FeedReader {
   // Returns the feed's id if the caller may read the feed and the request's cursor is still valid. Call inside a
   // metadata operation.
   Result<uint64_t> Admit(View& view, const pb::ReadFeedRequest& request) const;
-  // Waits until a record numbered `from` or higher exists, or until the time `until`. Returns the number after the
-  // feed's last record, once that record is durable.
+  // Waits until a record numbered `from` or higher exists, or until the time `until`; without `from`, waits for no new
+  // record. Returns the number after the feed's last record, once that record is durable.
   Task<Result<uint64_t>> AwaitEnd(uint64_t feed, std::optional<uint64_t> from, SteadyTime until);
   // Returns the number of the first record at or after `since_ns`, or `end` if there is none.
   Task<Result<uint64_t>> FindSince(uint64_t feed, uint64_t end, int64_t since_ns);

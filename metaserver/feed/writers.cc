@@ -60,9 +60,9 @@ Status FeedWriters::RecordWrite(View& view) const {
     if (in_feed) *view.Put<pb::FeedActor>(key) = std::move(actor);
   }
   if (!in_feed) return {};
-  // If the operation leaves the inode's change counter alone, it only permits a write: the client will then overwrite
-  // data directly on the chunkservers. Reply only once the change feed's record is durable, or a power cut could leave
-  // new bytes without a record.
+  // If the operation leaves the inode's change counter alone, the data changes only afterwards, as when a client gets
+  // permission to overwrite it directly on the chunkservers. Reply only once the change feed's record is durable, or a
+  // power cut could leave new bytes without a record.
   TRY_ASSIGN(const pb::InodeRecord* before, view.GetBefore<pb::InodeRecord>(InodeKey(change.file)));
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(change.file));
   if (before && now && before->change() == now->change()) view.AnswerWhenDurable();

@@ -15,8 +15,8 @@ class HandIn;
 
 // Adds a MODIFIED record to the change feed when a user first writes to a file in a session, and stores that user as a
 // writer of the file (KeyKind::kFeedWriter). When the session closes the file or ends, it deletes the writer and adds a
-// CLOSED record. So every MODIFIED is followed by a CLOSED, even across a restart. Owned by FeedService; runs on the
-// namespace thread.
+// CLOSED record. So a MODIFIED is followed by a CLOSED, even across a restart, unless the file has meanwhile been
+// deleted or left the feed. Owned by FeedService; runs on the namespace thread.
 class FeedWriters final : RecordWatcher {
  public:
   FeedWriters(Background& background, const Namespace& ns, const HandIn& hand_in)
@@ -24,8 +24,8 @@ class FeedWriters final : RecordWatcher {
   void Register(Applier& applier);
   Task<Status> Load();
   void Tick();
-  // Adds a MODIFIED record to the change feed for each user whose first write to this open file it is. Runs inside
-  // every operation that has called View::MarkWritten.
+  // Adds a MODIFIED record to the change feed for each user whose first write to this open file it is. While any feed
+  // exists, runs inside every operation that has called View::MarkWritten.
   Status RecordWrite(View& view) const;
   // Updates `writers_` from a stored record that says which user has written an open file. Called at startup for each
   // such record, and whenever one changes. `actor` is null if the record was deleted.

@@ -17,7 +17,7 @@ inline bool IsPlaced(const pb::InodeRecord& inode) { return inode.nlink() > 0 &&
 // record is missing or the parents form a cycle. Call inside a metadata operation.
 Result<bool> WalkUp(View& view, When when, InodeId directory, FunctionRef<bool(InodeId, const pb::InodeRecord&)> visit);
 
-// Whether a directory is `top` or below it, in the tree that the view reads.
+// Returns whether `directory` is `top` or below it, in the tree that the view reads. A removed directory is below none.
 Result<bool> IsWithin(View& view, InodeId directory, InodeId top);
 
 }  // namespace shoal::meta

@@ -22,8 +22,8 @@ uint64_t AllocatedBytes(const pb::InodeRecord& inode) {
   if (!S_ISREG(inode.mode())) return S_ISDIR(inode.mode()) ? kBlockSize : 0;
   const uint64_t full = (inode.size() + kBlockSize - 1) / kBlockSize * kBlockSize;
   const uint64_t uncounted = inode.written_chunks() - std::min(inode.written_chunks(), inode.counted_chunks());
-  // GNU tar takes a file without blocks for one hole and does not read it. A restored state, or one whose last writer
-  // has died, may know of fewer than there are: so a file that was ever written has one.
+  // Report at least one block for a file that was written, because GNU tar treats a file without blocks as one hole and
+  // does not read it. The recorded count may be too low after a metadata restore or a writer's death.
   const uint64_t least = inode.written_chunks() > 0 ? kBlockSize : 0;
   return std::min(full, std::max(least, uncounted * kChunkSize + inode.blocks() * kBlockSize));
 }
@@ -67,7 +67,8 @@ void TouchChanged(const View& view, pb::InodeRecord* inode) {
   if (S_ISREG(inode->mode())) {
     const uint64_t author = view.author();
     inode->set_authored_from(ForeignChange(view, *inode));
-    // The client has sent such a request before it could hear of the presumed write, and more of them may follow.
+    // If the metaserver has assumed a write by this client because it died, keep that note for late or replayed
+    // requests. The client sent them before it could learn of the assumed write, and more may follow.
     const bool unaware = (view.again() || view.caller().late()) && IsPresumedWrittenBy(author, *inode);
     if (!unaware) inode->set_author(author);
     inode->set_authored_to(inode->change() + 1);

@@ -1,4 +1,4 @@
-// An inode's record, its attributes on the wire, and its times.
+// Helpers to read an inode's record, fill in its attributes for clients, and update its times.
 #pragma once
 
 #include "common/base/ids.h"
@@ -8,30 +8,34 @@
 
 namespace shoal::meta {
 
-// To clients, an inode that only the trash keeps does not exist.
+// Returns whether clients should see the inode as deleted: it has no record, or only the trash keeps it.
 inline bool IsGone(const pb::InodeRecord* inode) { return !inode || inode->trash().dormant(); }
-// The inode's record; kStale when there is none (any more).
+// Returns the inode's record. Fails with kStale if the inode does not exist, or only in the trash.
 Result<const pb::InodeRecord*> NeedInode(View& view, InodeId id);
 
 uint64_t AllocatedBytes(const pb::InodeRecord& inode);
-// Attr.foreign_change, for the view's actor.
+// Returns the inode's change counter as of the last change not made by the requesting client, or 0 if that client is
+// unknown. For anything but a regular file, every change counts.
 uint64_t ForeignChange(const View& view, const pb::InodeRecord& inode);
-// Whether this client (Session::author) has made the file's last change.
+// Returns whether the file's last change is attributed to the client `author` (Session::author).
 bool IsLastChangeBy(uint64_t author, const pb::InodeRecord& inode);
-// Whether the metaserver has presumed a write by this client, and only that client's late or replayed requests have
-// changed the file since. The client may then know a `change` that is too low by one.
+// Returns whether the file's last change is a write that the metaserver assumed because the client `author` died while
+// it could overwrite the file. That client's late or replayed requests don't count as later changes. The client's copy
+// of the change counter may then be too low by one.
 bool IsPresumedWrittenBy(uint64_t author, const pb::InodeRecord& inode);
 void FillAttr(const View& view, InodeId id, const pb::InodeRecord& inode, pb::Attr* attr);
 
-// Each raises `change`, too, in the name of the view's actor. Any other raise is foreign to all clients.
+// These set the inode's times and increment its change counter. For a regular file they also record the requesting
+// client as the author; an increment made elsewhere counts as somebody else's change for every client.
 void TouchChanged(const View& view, pb::InodeRecord* inode);   // ctime
 void TouchModified(const View& view, pb::InodeRecord* inode);  // mtime and ctime
-// TouchModified for a write that the actor's client may have made and not committed (writes/overwriters.h).
+// Updates mtime, ctime and the change counter for a write that a client may have made but did not commit before it died
+// (writes/overwriters.h).
 void TouchPresumed(const View& view, pb::InodeRecord* inode);
 
-// What a change of the owner, and a write or truncation by one without CAP_FSETID, does to the mode: clears
-// set-user-id, and set-group-id where the group may execute or the bit is not left to the caller. Returns whether it
-// changed anything.
+// Clears the mode bits that a chown, or a write or truncation without CAP_FSETID, must clear: set-user-id, and also
+// set-group-id if the file is group-executable or the caller may not set that bit. Leaves directories alone. Returns
+// whether the mode changed.
 bool ClearSetIds(const pb::Caller& caller, pb::InodeRecord* inode);
 
 }  // namespace shoal::meta

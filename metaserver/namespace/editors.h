@@ -9,8 +9,8 @@
 
 namespace shoal::meta {
 
-// Returns the users who edited inode `id`. For a removed directory, returns the users who had edited files in it that
-// somebody else then removed. Call inside a metadata operation.
+// Returns the last few users who edited inode `id`. For a removed directory, returns users who had edited files in it
+// that somebody else then removed. Call inside a metadata operation.
 Result<std::vector<pb::Editor>> EditorsOf(View& view, InodeId id);
 
 // The following functions are called at the end of an operation, by KeepVersions. Their `before` argument is the
@@ -24,7 +24,8 @@ void NoteEdit(View& view, InodeId id, const pb::InodeRecord* before, pb::InodeRe
 // number of entries is unchanged, as when a name passes to another file, the earlier time is kept.
 void NoteNaming(const View& view, const pb::DentryBucket* before, pb::DentryBucket* now);
 // Call when the directory entries in record `key` change. If a name was removed or replaced, the next file of that name
-// inherits the list of users who edited the old file. `now` is null if the record was deleted.
+// inherits the old file's editors: the users, other than the operation's, who edited it since the oldest snapshot.
+// `now` is null if the record was deleted.
 Status PassOnEditors(View& view, const Key& key, const pb::DentryBucket* before, const pb::DentryBucket* now);
 // Records which user's operation has deleted `key`, a record that holds some of a directory's entries. Call it after
 // the record's old version has been saved for snapshots.

@@ -20,7 +20,8 @@ bool IsOpenTo(const pb::Caller& caller, const Gates& gates);
 void AddGate(InodeId id, const pb::InodeRecord& directory, uint32_t access, Gates* gates);
 
 // Appends to `gates` the permissions of `directory`, in which a user needs `access`, and of its ancestors up to `top`.
-// A directory that adds no restriction gets an entry with only its id, so that PassesGates can compare the path.
+// A directory that adds no restriction gets an entry with only its id, so that PassesGates can compare the path. If
+// `top` is the root, such entries at the end of the list are dropped.
 Status AddGates(View& view, InodeId directory, uint32_t access, InodeId top, Gates* gates);
 
 // Returns whether the saved directory permissions in `gates` admit the caller to `directory`. The view must read the

@@ -1,10 +1,11 @@
 // Checks whether an inode lies within the root directory to which a client key is confined (ClientRights.root).
 //
-// Such a root always has a quota (QuotaRecord.key_root). So no directory is moved across its boundary, no hard link
+// Such a root always has a quota (QuotaRecord.key_root). So no directory is moved across its boundary, no new hard link
 // leads into it, and an inode that loses its name or its list of parents still records that it was inside
 // (InodeRecord.quotas).
 //
-// These functions run inside a metadata operation. A caller whose key has no root passes every check.
+// These functions run inside a metadata operation. For a caller without a root (Caller.root is 0), every inode counts
+// as inside.
 #pragma once
 
 #include "metaserver/txn/view.h"

@@ -1,5 +1,5 @@
-// Maintains the list of directories in which a file has names (InodeRecord.parent, other_parents). A user who may
-// search none of them can't access the file by inode number either (sessions/key_rights.h).
+// Maintains the list of directories in which a file has names (InodeRecord.parent, other_parents). Under a client key
+// that squashes user ids, it decides whether a user may access the file by inode number (sessions/key_rights.h).
 #pragma once
 
 #include "common/base/event_loop.h"
@@ -12,7 +12,7 @@ namespace shoal::meta {
 class Driver;
 class Store;
 
-// If a file gets more hard links than this, its list of parent directories is dropped and stays unknown.
+// If a file gets more hard links than this, its list of parent directories is dropped, and they count as unknown.
 inline constexpr int kMostParents = 64;
 
 // Update the parent directories of a non-directory inode when one of its names is added, removed or moved. MoveParent

@@ -15,7 +15,7 @@ namespace {
 
 Ownership OwnershipOf(const pb::InodeRecord& inode) { return {inode.mode(), inode.uid(), inode.gid()}; }
 
-// `ranges`: the first id of each, and how many.
+// Returns whether `id` lies in one of `ranges`, a flat list of pairs (first id, count).
 bool IsAmong(const google::protobuf::RepeatedField<uint32_t>& ranges, uint32_t id) {
   for (int i = 0; i + 1 < ranges.size(); i += 2) {
     if (id >= ranges[i] && id - ranges[i] < ranges[i + 1]) return true;
@@ -27,7 +27,8 @@ bool IsInNamespace(const pb::Caller& caller) {
   return !caller.mapped_users().empty() || !caller.mapped_groups().empty();
 }
 
-// What mode and ACL don't give: generic_permission() in Linux's fs/namei.c.
+// Returns whether the caller's capabilities grant an access that mode and ACL deny. Follows generic_permission() in
+// Linux's fs/namei.c.
 bool CapabilityGrants(const pb::Caller& caller, const pb::InodeRecord& inode, uint32_t wanted) {
   const bool directory = S_ISDIR(inode.mode());
   if ((directory ? !(wanted & kWrite) : wanted == kRead) && IsCapable(caller, CAP_DAC_READ_SEARCH, inode)) return true;
@@ -48,7 +49,7 @@ bool IsCapable(const pb::Caller& caller, int capability, const pb::InodeRecord& 
          (IsAmong(caller.mapped_users(), inode.uid()) && IsAmong(caller.mapped_groups(), inode.gid()));
 }
 
-// Where only the kernel knows the groups, it has gone by them.
+// If only the client's kernel knows the caller's groups (`unseen`), it has already checked them, so assume membership.
 bool InGroup(const pb::Caller& caller, uint32_t gid) {
   return caller.unseen() || caller.gid() == gid ||
          std::find(caller.groups().begin(), caller.groups().end(), gid) != caller.groups().end();
@@ -76,7 +77,8 @@ bool IsOpenToSomeUser(const pb::InodeRecord& inode, uint32_t wanted) {
   if (inode.uid() != 0) return true;
   const auto is_granted = [&](const AclEntry& entry) {
     const bool names_user = (entry.tag == AclEntry::kUser || entry.tag == AclEntry::kGroup) && entry.id != 0;
-    return names_user && (entry.permissions & inode.mode() >> 3 & wanted) == wanted;  // the group's bits are the mask
+    // With an ACL, the mode's group bits are its mask.
+    return names_user && (entry.permissions & inode.mode() >> 3 & wanted) == wanted;
   };
   if (!inode.access_acl().empty() && std::ranges::any_of(ParseAcl(inode.access_acl()), is_granted)) return true;
   pb::Caller user;

@@ -7,7 +7,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kSampleEvery = 12h;  // between usage samples, so growth is measured over the last 12 to 24 hours
+constexpr Duration kSampleEvery = 12h;  // between usage samples, so growth is measured over roughly the last day
 constexpr double kFarthestNs = 1e18;    // about 30 years; a quota that would fill later gets no forecast
 
 void TakeSample(const pb::Usage& usage, int64_t now_ns, pb::UsageSample* sample) {

@@ -15,11 +15,12 @@
 namespace shoal::meta {
 namespace {
 
-const size_t kMaxQueue = TestCap<size_t>(20000, 2);  // inodes kept in memory; the rest is read again from the store
-constexpr size_t kExtentsPerBatch = 16;              // each changes up to 16 keys
+// The most deleted files queued in memory. The rest are read from the database later.
+const size_t kMaxQueue = TestCap<size_t>(20000, 2);
+constexpr size_t kExtentsPerBatch = 16;  // deleting one extent changes several keys
 constexpr size_t kInodesPerBatch = 64;
-constexpr size_t kFullReapBatch = 1024;               // keys
-const size_t kInodesPerPage = TestCap<size_t>(1024);  // read at once, and committed together
+constexpr size_t kFullReapBatch = 1024;               // a batch takes no more files once it changes this many keys
+const size_t kInodesPerPage = TestCap<size_t>(1024);  // files whose records are prefetched together
 constexpr Duration kReapRetry = 1s;
 
 }  // namespace
@@ -99,7 +100,8 @@ Task<Status> Reaper::DropSome() {
   co_return done;
 }
 
-// A batch would begin anew for each record that is not in memory. It meets the errors again.
+// Prefetches the records needed to delete single-chunk files, since a batch would restart for each cache miss. Errors
+// are ignored: the batch runs into them again.
 Task<void> Reaper::FetchSmall(std::span<const InodeId> inodes) {
   std::vector<ColdKey> files, chunks;
   for (InodeId inode : inodes) {
@@ -117,7 +119,8 @@ Task<void> Reaper::FetchSmall(std::span<const InodeId> inodes) {
   (void)co_await store_.Fetch(std::move(chunks));
 }
 
-// Files of one chunk: several in one batch, and one batch in a turn.
+// Frees the files that have only their first chunk, several per batch and one batch per iteration of the event loop.
+// Appends the other files to `large`.
 Task<Status> Reaper::DropSmall(std::span<const InodeId> inodes, std::vector<InodeId>* large) {
   TxnId last;
   while (!inodes.empty() && !stop_) {
@@ -132,7 +135,7 @@ Task<Status> Reaper::DropSmall(std::span<const InodeId> inodes, std::vector<Inod
       for (taken = 0; taken < batch.size() && view.changes().size() < kFullReapBatch; ++taken) {
         const InodeId inode = batch[taken];
         TRY_ASSIGN(const pb::ReapRecord* reap, view.Get<pb::ReapRecord>(ReapKey(inode)));
-        if (!reap) continue;  // done before, and found again by a refill
+        if (!reap) continue;  // already done: a scan of the database has queued it twice
         TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(inode, 0));
         if (reap->extents() != 1 || !extent) {
           large->push_back(inode);

@@ -1,4 +1,4 @@
-// Reaper: drops the extents of files that are gone, in small batches, in the background.
+// Reaper: frees the chunks of deleted files, in small batches, in the background.
 #pragma once
 
 #include <deque>
@@ -17,18 +17,19 @@ namespace shoal::meta {
 
 class ChunkHooks;
 
-// Works off the ReapRecords, those of before a restart first. Every batch changes a bounded number of keys; a crash
-// between two goes on with the next. Owner: Core; namespace thread. Errors are logged, and tried again.
+// Deletes the extents of each file that has a ReapRecord (a note that the file was deleted), including records from
+// before a restart. Each batch changes a bounded number of keys, and the work resumes after a crash. Errors are logged
+// and retried. Owner: Core; namespace thread.
 class Reaper final : public Component, public RecordWatcher, CoreContext {
  public:
   Reaper(const CoreContext& context, ChunkHooks& chunks);
   ~Reaper() override;
   void Register() override { applier_.Watch(KeyKind::kReap, this); }
   Task<Status> Start() override;
-  // Ends it; what is not done yet is found again at the next start.
+  // Stops the background work. The next start finds the unfinished deletions in the database.
   Task<void> Stop() override;
 
-  // Ends when nothing is left to do.
+  // Waits until no deletions are left, or until Stop is called.
   Task<void> WaitIdle();
   size_t pending() const { return queue_.size(); }
 
@@ -43,7 +44,7 @@ class Reaper final : public Component, public RecordWatcher, CoreContext {
 
   ChunkHooks& chunks_;
   std::deque<InodeId> queue_;
-  bool more_in_store_ = true;  // records that are not in the queue
+  bool more_in_store_ = true;  // the database may have ReapRecords that are not in `queue_`
   bool working_ = false;
   bool stop_ = false;
   WaitList wake_, idle_;

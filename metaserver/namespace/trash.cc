@@ -29,8 +29,8 @@ Result<InodeId> TrashAreaOf(View& view, InodeId directory) {
   return found;
 }
 
-// `area` and `earlier` are directories that have a trash. Returns the one whose trash keeps entries longer, but never
-// `earlier` if its trash is empty.
+// `area` and `earlier` are directories that have a trash, or 0. Returns the one whose trash keeps entries longer, but
+// never `earlier` if its trash is empty.
 InodeId LongerKept(const AreaTable& areas, InodeId area, InodeId earlier) {
   const Area *one = areas.Find(area), *other = areas.Find(earlier);
   if (!other || other->record.trash().names() == 0) return area;

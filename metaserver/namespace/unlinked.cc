@@ -10,12 +10,13 @@ namespace shoal::meta {
 pb::InodeRecord LoseLink(View& view, InodeId id, InodeId directory, bool may_be_open) {
   pb::InodeRecord* inode = view.MutableInode(id);
   if (!S_ISDIR(inode->mode())) RemoveParent(inode, directory);
-  // A directory's own "." counts, too.
+  // A directory's count includes its own ".", so removing its only name takes it straight to 0.
   inode->set_nlink(S_ISDIR(inode->mode()) ? 0 : inode->nlink() - 1);
   TouchChanged(view, inode);
   pb::InodeRecord left = *inode;
   if (left.nlink() > 0) return left;
-  // Executed again, it may have been open, and written to, until it was closed: it is looked at when all is handed in.
+  // When an unlink is replayed after a power cut, later replayed requests may still write to the file. So keep it as an
+  // orphan, which is examined after the replay.
   if (view.again() || may_be_open) {
     BecomeOrphan(view, id);
   } else {

@@ -1,4 +1,4 @@
-// What happens to inodes that lose their names.
+// Handles inodes that lose their names: keeps them while they are open, and then deletes them.
 #pragma once
 
 #include "common/base/ids.h"
@@ -7,18 +7,18 @@
 
 namespace shoal::meta {
 
-// One name less, which was in `directory` (nlink - 1, ctime); after the last one the inode becomes an orphan when some
-// session has it open, else it is forgotten. The caller has read the record, and waited while it was busy. Returns what
-// is left of it (which may be deleted in the view).
+// Removes the inode's link in `directory`: lowers nlink and updates ctime. After the last link, the inode is kept as an
+// orphan if it `may_be_open` or the request is a replay, and is otherwise deleted (ForgetInode). Requires that the
+// caller has read the record, and waited for any multi-step size change. Returns a copy of the updated record.
 pb::InodeRecord LoseLink(View& view, InodeId id, InodeId directory, bool may_be_open);
 
-// It has no name, and some session has it open: it goes with the last close.
+// Records that the inode has no name but may still be open, so that it is deleted after the last close.
 void BecomeOrphan(View& view, InodeId id);
-// It has a name (again).
+// Cancels the inode's deletion at its last close, because it now has a name.
 void NoOrphan(View& view, InodeId id);
 
-// Deletes the inode's record and xattrs, and leaves a ReapRecord where there are extents to drop. While the trash
-// has a name of it, it only becomes dormant.
+// Deletes the inode's record and xattrs, and queues its extents for deletion in the background. If the trash still
+// refers to the inode, only marks it as dormant (hidden from clients) instead.
 void ForgetInode(View& view, InodeId id, const pb::InodeRecord& inode);
 
 }  // namespace shoal::meta

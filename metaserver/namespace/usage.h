@@ -44,7 +44,7 @@ Result<Quotas> QuotasOf(View& view, const pb::InodeRecord& inode, When when = Wh
 Result<Quotas> QuotasAt(View& view, InodeId id, const pb::InodeRecord& inode);
 // Checks that a file's new name in directory `to` doesn't bypass a quota. `from` is the directory of the file's old
 // name, or 0 for an additional hard link. Fails with kCrossDevice if the name enters a quota that the file is not
-// charged to.
+// charged to, unless the program was already told of success (View::prepaid).
 Status CheckCounted(View& view, InodeId file, InodeId from, InodeId to);
 
 // The change that one operation makes to the usage of one account (a quota, or a user or group in it).
@@ -56,7 +56,8 @@ struct UsageChange {
   bool chowns = false;   // a file is now charged to this user or group after a chown
 };
 // Charges the operation's inode changes to their quota accounts, and returns the change of each account. Runs at the
-// end of every operation. Fails with kCrossDevice if the operation moves a directory between quotas.
+// end of every operation that changes a record. Fails with kCrossDevice if the operation moves a directory between
+// quotas.
 Result<std::vector<UsageChange>> CountUsage(View& view);
 
 // Adds `usage` to the stored usage of `account`, whose quota must exist. Runs inside an operation.

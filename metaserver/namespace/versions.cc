@@ -57,8 +57,9 @@ Status KeepFormerAreas(View& view, InodeId id, const pb::InodeRecord& before, pb
   return {};
 }
 
-// Saves what undo needs of a deleted directory: its settings (trash, quota and so on) and its last editor. Stores them
-// in every old version of the inode, since any one may outlive the others.
+// Saves what undo needs of a deleted directory: its settings (trash, quota and so on), and the latest editor of the
+// files that others removed from it. Stores them in every old version of the inode, since any one may outlive the
+// others.
 Status KeepRemovedDirectory(View& view, InodeId id, const pb::InodeRecord& before) {
   const Area* area = before.is_area() ? view.areas().Find(id) : nullptr;
   const auto& editors = before.former_editors();

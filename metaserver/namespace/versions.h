@@ -5,9 +5,10 @@
 
 namespace shoal::meta {
 
-// Preserves old versions for snapshots; called at the end of every operation. Stamps each changed inode, directory
-// bucket, xattrs record or extent with its editor and `since` (the first snapshot that will see it), and saves the old
-// value if a snapshot sees that. Does nothing before the first snapshot.
+// Preserves old versions for snapshots; called at the end of every operation that changes a record. Stamps each changed
+// inode, directory bucket, xattrs record or extent with `since` (the first snapshot that will see it), and saves the
+// old value if a snapshot sees that. Also notes who edited the inodes and buckets. Ignores a mere atime update, and
+// does nothing before the first snapshot.
 Status KeepVersions(View& view);
 
 // Moves the old record version `past` from a snapshot that is being deleted to the next older snapshot that sees it, or

@@ -5,8 +5,8 @@
 namespace shoal::meta {
 namespace {
 
-// The most snapshotted directories that an inode lists as having left. Beyond that, it is treated as having left all of
-// them.
+// The most snapshotted directories that an inode lists as having left. Beyond that, it is treated as having left every
+// directory that has snapshots.
 constexpr size_t kMostFormerAreas = 16;
 
 }  // namespace

@@ -25,7 +25,7 @@ class Viewers {
   // extents are still being freed.
   static Result<Viewers> Before(View& view, InodeId id);
 
-  // Returns the snapshots as one range per snapshotted directory, the inode's nearest ancestor first.
+  // Returns the snapshots as one range per snapshotted directory, in the order found when walking up from the inode.
   const std::vector<Range>& ranges() const { return ranges_; }
   // Returns whether any of these snapshots, even a deleted one, has contained a record's current value. `since` is the
   // number of the first snapshot taken after that value was written.

@@ -31,7 +31,8 @@ void FillXattrs(const pb::Caller& caller, const pb::InodeRecord& inode, const pb
   add_acl(kAccessAcl, inode.access_acl());
   add_acl(kDefaultAcl, inode.default_acl());
 
-  // A client whose key is not tied to one user may act as anybody, so it gets all values and checks permissions itself.
+  // A client whose key does not squash user ids may act as anybody, so it checks permissions itself, and no value is
+  // withheld from it for lack of permission.
   const auto may_read = [&](std::string_view name) {
     return !caller.squashed() || CheckXattrAccess(caller, inode, name, false).has_value();
   };

@@ -29,9 +29,10 @@ class Copysets {
   size_t rings() const { return rings_; }
 
   // Returns candidates for another replica of a chunk that remains on the servers `staying`. Takes the ring in which
-  // the `staying` servers are closest together, and returns the servers between them that `fits` accepts, or else the
-  // nearest accepted one on either side. A greater `depth` admits more distant servers. If `staying` is empty, returns
-  // all that fit. The result is empty only if none fits. `fits` is not called for `staying`.
+  // the `staying` servers are closest together, and returns up to two servers between them that `fits` accepts, or else
+  // the nearest accepted one on either side. A greater `depth` admits more servers. If `staying` is one server, returns
+  // its accepted neighbours in every ring; if it is empty, all that fit. The result is empty only if none fits. `fits`
+  // is not called for `staying`.
   //
   // For a move, `fits` should test only rack, host and class, and accept the replica's current server; choose by free
   // space from the result. If `fits` also tested free space, any server could become a neighbour.

@@ -62,8 +62,8 @@ class PartSites {
   // false if it keeps them.
   PartExcess ExcessOf(std::span<const ServerId> holders, const PartRules& rules) const;
   // Returns the rules for moving a part of a chunk whose parts are on `holders`. If those parts are within the limit
-  // per rack, clears `less_safe`, so that no move exceeds the limit. Only a conversion may exceed it, because it checks
-  // whether a clone or snapshot shares the chunk.
+  // per rack, clears `less_safe`, so that no move exceeds the limit. Unlike a conversion, a move does not check whether
+  // a clone or snapshot shares the chunk and relies on that limit.
   PartRules RulesForMoves(std::span<const ServerId> holders, PartRules rules) const;
 
   // Chooses servers for all k+m parts among the `candidates` of the right class with room for `part_bytes`. Returns

@@ -14,15 +14,15 @@ namespace shoal {
 namespace {
 
 constexpr size_t kChoices = 3;        // random candidates of which the best is taken
-constexpr double kNoticeable = 0.01;  // of fill: less is noise of the moment of the last report
+constexpr double kNoticeable = 0.01;  // a smaller difference in the used fraction of two servers' space is noise
 constexpr uint32_t kFewRequests = 16, kManyRequests = 64;
 
 double Fill(const PlacementCandidate& c) {
   return c.capacity ? 1.0 - static_cast<double>(c.free) / static_cast<double>(c.capacity) : 1.0;
 }
 
-// How much busier one is than the other, as a difference of fill: sixteen requests in work weigh as much as 10 %. They
-// are done long before the next report, so only a server that had far more than the other counts as busier.
+// Returns how much busier `one` is than `other`, in units of used fraction of space: 16 requests in progress weigh as
+// much as 10%. Load changes much faster than it is reported, so this returns 0 unless the difference is large.
 double MoreBusy(const PlacementCandidate& one, const PlacementCandidate& other) {
   const uint32_t a = std::min(one.load, kManyRequests), b = std::min(other.load, kManyRequests);
   const bool alike = std::max(a, b) <= 2 * std::min(a, b) + kFewRequests;
@@ -38,7 +38,7 @@ bool IsBetterPlace(const PlacementCandidate& one, const PlacementCandidate& othe
 
 const PlacementCandidate* BestOfFew(std::vector<const PlacementCandidate*> among, std::mt19937_64& rng) {
   const PlacementCandidate* best = nullptr;
-  for (size_t i = 0; i < std::min(kChoices, among.size()); i++) {  // the start of a random permutation
+  for (size_t i = 0; i < std::min(kChoices, among.size()); i++) {  // a partial Fisher-Yates shuffle
     std::swap(among[i], among[i + rng() % (among.size() - i)]);
     if (!best || IsBetterPlace(*among[i], *best)) best = among[i];
   }
@@ -64,7 +64,7 @@ size_t PickSurplus(const std::vector<PlacementCandidate>& holders) {
 
 namespace {
 
-using ServerTotals = std::vector<std::pair<ServerId, uint64_t>>;  // by rising id
+using ServerTotals = std::vector<std::pair<ServerId, uint64_t>>;  // bytes per server, sorted by server id
 
 ServerTotals TotalsOf(const std::vector<SpaceShare>& shares) {
   ServerTotals each, totals;
@@ -79,8 +79,8 @@ ServerTotals TotalsOf(const std::vector<SpaceShare>& shares) {
   return totals;
 }
 
-// x bytes fit with R copies on different servers if the servers, none taking more than x, take R * x. So the largest n
-// hold n copies at most, and the others must have room for the rest.
+// Returns the bytes of data that fit with `copies` replicas on different servers, ignoring shared file systems. The n
+// largest servers hold at most n of the copies, so for each n the other servers must have room for the remaining ones.
 uint64_t UsableWithoutPools(const ServerTotals& totals, uint32_t copies) {
   std::vector<uint64_t> sizes;
   sizes.reserve(totals.size());
@@ -92,16 +92,18 @@ uint64_t UsableWithoutPools(const ServerTotals& totals, uint32_t copies) {
 }
 
 struct Pool {
-  std::vector<std::pair<uint64_t, uint64_t>> shares;  // bytes that a server could put here, and in all
-  uint64_t limit = 0;                                 // 0: none known
+  // For each server: the bytes that it could store on this file system, and on all its file systems.
+  std::vector<std::pair<uint64_t, uint64_t>> shares;
+  uint64_t limit = 0;  // bytes that the file system can take; 0: unknown
 };
 
-// Bytes of replicas that can be placed when no server may take more than `each` (its replicas are of different data).
+// Returns the total bytes of replicas that fit if no server stores more than `each` bytes, that is, one copy of all
+// data.
 long double Placeable(const std::map<std::string_view, Pool>& pools, uint64_t each) {
   long double sum = 0;
   for (const auto& [name, pool] : pools) {
     long double in_pool = 0;
-    for (const auto& [bytes, total] : pool.shares) {  // a server spreads over its directories by their room
+    for (const auto& [bytes, total] : pool.shares) {  // a server fills its directories in proportion to their space
       const long double share = total > each ? static_cast<long double>(each) / static_cast<long double>(total) : 1.0L;
       in_pool += static_cast<long double>(bytes) * share;
     }

@@ -10,9 +10,9 @@
 
 namespace shoal {
 
-// Chooses servers for replicas and parts. Caches only what seldom changes: the copyset rings, and each server's rack,
-// host and class. It queries everything else at each choice, so it never picks a server that is gone or full, nor
-// misses one with room. One thread at a time.
+// Chooses servers for replicas and parts. Caches only what seldom changes: the copyset rings, and each server's Site.
+// It queries everything else at each choice, so it never picks a server that is gone or full, nor misses one with room.
+// One thread at a time.
 class Placer {
  public:
   // A server's location and class. The strings must stay valid until Update returns.
@@ -46,7 +46,8 @@ class Placer {
   std::vector<ServerId> Replicas(const Facts& facts, const std::vector<ServerId>& existing, size_t count,
                                  std::string_view storage_class, std::mt19937_64& rng) const;
   // Chooses servers for `count` more erasure-coded parts of a chunk that has parts on `others`. Returns fewer servers
-  // if no more meet `needs` on separate machines. Only PartSites relaxes those rules.
+  // if no more meet `needs` on separate machines. Unlike PartSites::PlaceOne, it never relaxes the class or the limit
+  // per rack.
   std::vector<ServerId> Parts(const Facts& facts, const std::vector<ServerId>& others, size_t count,
                               const PartNeeds& needs, std::mt19937_64& rng) const;
 

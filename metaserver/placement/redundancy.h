@@ -38,10 +38,10 @@ struct ReplicaFacts {
 // Counts the replicas of one chunk by health. The results depend on which facts the caller supplies:
 //
 //   AsRecorded                    No facts: every replica in the record counts.
-//   Chunkservers::RedundancyOf    The servers' states. Used for write grants, truncations, repairs and deletions, for
-//                                 which a bad replica counts until a recovery has removed it from the record.
-//   the same with KnownDamage,    The servers' states, and which replicas are bad. Used for reports, and by any code
-//   ClusterHealth::RedundancyOf   that gives up a copy.
+//   Chunkservers::RedundancyOf    The servers' states. Used where a bad replica counts until a recovery has removed it
+//                                 from the record, as when deciding whether the chunk is writable.
+//   the same with KnownDamage,    The servers' states, and which replicas are bad. Used, for example, for reports and
+//   ClusterHealth::RedundancyOf   before a surplus copy is given up.
 //
 // A caller may also supply hypothetical facts, such as for servers that are about to be stopped. A lagging replica (one
 // that missed a recovery) never counts for more than one on a server that is gone. For an erasure-coded chunk, the
@@ -75,7 +75,7 @@ class Redundancy {
   uint32_t present() const { return On(Presence::kSuspect); }
   // Returns the number of undamaged, up-to-date replicas on live servers.
   uint32_t good() const { return AtLeast(Presence::kLive, Integrity::kGood); }
-  // Returns the number of replicas on live servers that are good or have only some damaged blocks.
+  // Returns the number of up-to-date replicas on live servers that are good or have only some damaged blocks.
   uint32_t serving() const { return AtLeast(Presence::kLive, Integrity::kDamaged); }
   // Returns the number of up-to-date replicas that are intact or repairable, on servers that are up or expected back.
   uint32_t expected() const { return AtLeast(Presence::kDead, Integrity::kDamaged); }
@@ -90,10 +90,10 @@ class Redundancy {
   // Returns whether a recovery of the chunk can be attempted: servers that are not declared dead have enough intact or
   // repairable replicas to read it, or an outdated replica that can be brought up to date.
   bool recoverable() const { return AtLeast(Presence::kSuspect, Integrity::kDamaged) >= needed_ || can_catch_up_; }
-  // Returns whether some replica that missed a recovery can now be brought up to date: its server is back, and its data
-  // is intact or repairable.
+  // Returns whether some replica that missed a recovery can now be brought up to date: its server is not dead, and its
+  // data is intact or repairable.
   bool can_catch_up() const { return can_catch_up_; }
-  // Returns whether some replica's server is down or silent, but expected back.
+  // Returns whether some up-to-date replica's server is down or silent, but expected back.
   bool awaits_server() const { return On(Presence::kDead) > On(Presence::kLive); }
 
   // Whether the chunk can be written. A write goes through all replicas, and needs at least `min_copies` of them.

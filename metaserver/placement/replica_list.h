@@ -46,7 +46,7 @@ inline const pb::ReplicaRecord* ReplicaOn(const pb::ChunkRecord& record, ServerI
 
 // Returns whether the replica lags: its server was down during a recovery, but it stayed in the record because too few
 // others were left. It serves no reads until a recovery updates it. The chunk is not written until the replica is
-// updated or replaced.
+// updated or has left the record.
 inline bool Lags(const pb::ReplicaRecord& replica) { return replica.lagging_version() != 0; }
 
 // Returns the version that the replica should have. With a lower version it is stale.

@@ -21,7 +21,8 @@ namespace shoal::meta {
 // Why the last attempt to convert a chunk (between replicas and erasure coding) did not succeed, and when to try again.
 // It is kept in memory, because the chunk's record doesn't show it.
 struct RetryState {
-  // The state under which the chunk is counted: kWait or kSmall while it is put off, kConvert while a retry runs.
+  // The state under which the chunk is counted: kWait or kSmall while it is put off; kConvert while a retry runs, or
+  // after a recovery that had to precede the conversion.
   Verdict::State state = Verdict::kWait;
   WaitReason reason = pb::PolicyWait::FAILED;
   bool costly = false;  // the failed attempt cost the chunkservers work

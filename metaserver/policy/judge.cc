@@ -9,7 +9,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr uint64_t kPieceHeadBytes = 16 << 10;  // header of each replica or part file, before its checksums
+constexpr uint64_t kPieceHeadBytes = 16 << 10;  // allowance for the header of each replica or part file
 
 // Holds the state of one call of JudgeChunk.
 class Judgement {

@@ -20,8 +20,10 @@ struct Verdict {
   };
   State state = kReached;
   WaitReason reason = pb::PolicyWait::FAILED;
-  bool urgent = false;     // the conversion restores safety, or an operator has asked for it
-  bool leaving = false;    // A part is on a server that is being drained, was replaced, or has been unusable for long.
+  bool urgent = false;  // the conversion restores safety, or an operator has asked for it
+  // The chunk's erasure code no longer suits its policy or servers, and a part is on a server that is being drained,
+  // was replaced, or has been unusable for long.
+  bool leaving = false;
   bool less_safe = false;  // the new parts can't be spread to survive the loss of a rack
   // The chunk's erasure code (k+m) now, and after the conversion. An empty Shape stands for replicas.
   Shape shape, next;
@@ -45,7 +47,7 @@ struct ChunkFacts {
 // Converting an erasure-coded chunk back to replicas can double its space, so that is avoided in two cases:
 // - Too few machines seem to be left for its code, but its own parts are still on separate, usable machines. That
 //   happens while an operator relabels racks or classes one server at a time.
-// - The chunk has no policy, as after a metadata restore. It then keeps its code.
+// - The chunk has no policy, as after a metadata restore. Its present code then serves as its policy.
 Verdict JudgeChunk(const Fleet& fleet, const pb::PolicyRecord& policy, const pb::ChunkRecord& chunk, ChunkFacts facts);
 
 // Returns the amount of data in the chunk. `file_size` (0 if unknown) is used only for chunks written by older

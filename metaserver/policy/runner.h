@@ -53,7 +53,8 @@ class PolicyRunner : ChunkContext {
   // Reads the chunk's record again, decides what its policy requires now, and updates the backlog's totals.
   Task<Status> Review(Job* job);
   ConversionTargets ChooseTargets(const pb::ChunkRecord& record, const Verdict& verdict);
-  // Starts or postpones the conversion. Returns false if the scheduler lets no conversion start yet.
+  // Starts, postpones or skips the conversion. Returns false if the scheduler does not let it start yet, or the
+  // metaserver is stopping.
   bool Start(Job& job);
   Task<void> Run(Job job);
   void NoteFailure(Job& job, const Error& error);

@@ -117,7 +117,7 @@ Task<Status> PolicySweeper::Evict() {
   co_return Status();
 }
 
-// Returns whether an optional scan of all chunks would be useful now. Only such a scan notices that the balancer has
+// Returns whether an optional scan of all chunks would be useful now. It takes a scan to notice that the balancer has
 // moved chunks, or that there is free space again for chunks that wait.
 bool PolicySweeper::IsWorthALook(SteadyTime now) const {
   if (policies_.paused() || now - ended_ < kRestIfUseful * (ended_ - began_)) return false;

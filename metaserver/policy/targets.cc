@@ -9,7 +9,8 @@ namespace shoal::meta {
 namespace {
 
 // Chooses servers for turning an erasure-coded chunk back into replicas. No writer is waiting, so it returns none
-// unless the replicas can be spread over machines and racks and be placed in the storage class `label`.
+// unless the replicas get separate machines, at least two racks and the storage class `label`, as far as the cluster
+// has those.
 std::vector<ServerId> PlaceThawed(const Fleet& fleet, const std::vector<PlacementCandidate>& candidates,
                                   const std::string& label, uint32_t copies, std::mt19937_64& rng) {
   std::vector<ServerId> chosen = PlaceReplicas(candidates, {}, copies, rng);

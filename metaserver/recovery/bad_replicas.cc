@@ -16,7 +16,9 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kFirstLostPause = 10s, kLostPause = 600s;  // of a block that is good nowhere: it may be overwritten
+// The shortest and the longest pause before retrying a chunk that has a block with no good copy. Retrying makes sense
+// because the block may be overwritten meanwhile.
+constexpr Duration kFirstLostPause = 10s, kLostPause = 600s;
 
 }  // namespace
 
@@ -28,10 +30,11 @@ void BadReplicas::Add(ChunkId chunk, InstanceId instance, uint32_t version, bool
   it->second.again = true;
   it->second.forgotten = false;
   Wake(instance);
-  background_.Post([this] { Tick(); });  // once the caller has said why
+  background_.Post([this] { Tick(); });  // posted, so that the caller can first add details to the report
 }
 
-// It has turned bad, or one of its lost blocks was overwritten.
+// Makes a replica that pauses because of lost blocks due at once. Called when it is reported again, or when its chunk
+// no longer has lost blocks.
 void BadReplicas::Wake(InstanceId instance) {
   const std::optional<SteadyTime> until = std::exchange(replicas_.at(instance).sleeps_until, std::nullopt);
   if (!until) return;
@@ -77,7 +80,8 @@ void BadReplicas::Clear(InstanceId instance) {
 }
 
 void BadReplicas::ForgetAbsent(ServerId server) {
-  // Also those whose recovery is still running: the server would be told not to count them among its suspects.
+  // Erase the entries at once, even if their recovery is still running. Otherwise the server would be told that these
+  // replicas, which may be back as old copies, are bad and need no check.
   std::erase_if(damage_.bad, [&](const auto& bad) {
     if (bad.second.absent_on == server) replicas_.at(bad.first).forgotten = true;
     return bad.second.absent_on == server;
@@ -113,19 +117,22 @@ void BadReplicas::Tick() {
 }
 
 void BadReplicas::ServersChanged() {
-  // Those that are due at once are not touched: there may be millions, and a thousand servers register together.
+  // Make all postponed replicas due now. Skip those already due at once: there may be millions, and this runs for each
+  // of perhaps a thousand registering servers.
   for (auto later = due_.upper_bound(SteadyTime{}); later != due_.end(); later = due_.erase(later)) {
     replicas_[later->second].pause = {};
     due_.emplace(SteadyTime{}, later->second);
   }
 }
 
-// A recovery would succeed without doing anything for a coded chunk.
+// If the chunk is erasure-coded, queues it for repair, since a recovery would report success without doing anything.
+// Sets `place` to say whether `instance` is to be handled as a replica, as a part, or not at all.
 Status BadReplicas::HandOverPart(View& view, ChunkId chunk, InstanceId instance, bool news, Place* place) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
   *place = Place::kAmongReplicas;
   if (!record || !IsCoded(*record)) return {};
-  // A server reports only once, and may do so before the record has what it has built.
+  // Also accept a part that is still being built. Its server reports damage only once, and may do so before the chunk's
+  // record lists the part.
   *place = FindPiece(*record, instance) || builder_.IsInFlight(instance) ? Place::kAmongParts : Place::kNowhere;
   TRY_ASSIGN(const pb::WorkRecord* work, view.Get<pb::WorkRecord>(WorkKey(chunk)));
   if (FindPiece(*record, instance) && (news || !work)) records_.PutWork(view, chunk);
@@ -148,7 +155,7 @@ Task<void> BadReplicas::RunInTurn(InstanceId instance) {
     co_await Run(instance);
   }
   --running_;
-  // The next one, off this stack.
+  // Start the next recovery from the event loop, to avoid recursion.
   background_.Post([this] { Tick(); });
 }
 
@@ -168,7 +175,8 @@ Task<void> BadReplicas::Run(InstanceId instance) {
   auto hand_over = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(copy.chunk));
     has_donors = record && !record->retired().empty();
-    // A recovery of a chunk with lost blocks reads all its replicas, so one serves for all.
+    // A recovery of a chunk with lost blocks reads all its replicas. So pass the current version, which skips this
+    // recovery if another one raises the version first.
     if (record && copy.damaged && !record->lost_blocks().empty()) request.version = record->version();
     return HandOverPart(view, copy.chunk, instance, news, &place);
   };
@@ -179,7 +187,7 @@ Task<void> BadReplicas::Run(InstanceId instance) {
   auto lost = damage_.lost_blocks.find(copy.chunk);
   if (replica.forgotten || (done && place == Place::kNowhere)) {
     Forget(instance);
-  } else if (done && replica.again) {  // there is more to it
+  } else if (done && replica.again) {  // reported again meanwhile, so recover it again
     due_.emplace(SteadyTime{}, instance);
   } else if (done && place == Place::kAmongParts) {
     Postpone(instance);
@@ -191,14 +199,16 @@ Task<void> BadReplicas::Run(InstanceId instance) {
              copy.chunk.value, lost->second.count, lost->second.first),
          .chunk = copy.chunk,
          .cause = journal_.About(copy.chunk)});
-    // A server that has just brought a retired replica back may not have been in reach yet.
+    // Retry sooner if the chunk has retired replicas (removed, but not deleted yet). They may supply the lost blocks,
+    // and their servers may not have been reachable yet.
     replica.pause = has_donors ? std::clamp(replica.pause * 8, kFirstLostPause, kLostPause) : kLostPause;
     replica.sleeps_until = due_.emplace(std::chrono::steady_clock::now() + replica.pause, instance)->first;
   } else if (done || done.error().code == ErrorCode::kNotFound) {
     Forget(instance);
   } else {
     const ServerEntry* holder = servers_.registry().Find(copy.absent_on);
-    if (holder && holder->sums.strands) scheduler_.repairs().Add(copy.chunk);  // which rescues it
+    // The replica's server has a failed disk that may still be readable, so let repair try to copy the replica off it.
+    if (holder && holder->sums.strands) scheduler_.repairs().Add(copy.chunk);
     if (replica.pause == Duration{}) {
       LogError("chunk {:016x}: a bad replica could not be replaced yet: {}", copy.chunk.value, ToString(done.error()));
     }

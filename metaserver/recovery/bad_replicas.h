@@ -1,4 +1,4 @@
-// BadReplicas: replicas and parts that are known to be bad, until no record has them.
+// BadReplicas: tracks the replicas and erasure-coded parts known to be bad, until they are repaired or replaced.
 #pragma once
 
 #include <map>
@@ -12,44 +12,50 @@ namespace shoal::meta {
 class Builder;
 class Recovery;
 
-// Recovers the chunk of each. One that is only damaged in places takes part and is healed; any other is left out, and
-// the repairer then makes a new one. What can't be recovered yet (no other good replica is in reach, a block is good
-// nowhere) is tried again after a while, and when servers have changed. Bounded: a few at a time. In memory only:
-// servers report again when they register.
+// Runs a recovery for the chunk of each bad replica, a limited number at a time. A replica with only some damaged
+// blocks is repaired in place. Any other is removed from the chunk, and repair then makes a new one. If no good replica
+// is reachable or a block is lost, the recovery is retried after a pause, and when a server registers. The list is in
+// memory only; chunkservers report their bad replicas again when they register.
 //
-// A part is left to the repairer, and stays known here until it is replaced. Namespace thread; owner: ChunkService.
+// A bad erasure-coded part is passed to the repairer, and stays listed until it is replaced. Namespace thread; owner:
+// ChunkService.
 class BadReplicas : ChunkContext {
  public:
   BadReplicas(const ChunkContext& context, const Builder& builder, Recovery& recovery)
       : ChunkContext(context), builder_(builder), recovery_(recovery) {}
-  // Found bad while the chunk's record had at most `version`. Harmless when repeated.
+  // Reports a replica or part that was found bad while the chunk's version was at most `version`. `damaged` means that
+  // only some of its blocks are bad. Repeating a report is harmless.
   void Add(ChunkId chunk, InstanceId instance, uint32_t version, bool damaged = false);
-  // The same where its server does not have it, or on a disk that has failed.
+  // Reports a replica that `server` does not have, or has on a failed disk. Otherwise like Add.
   void AddAbsent(ChunkId chunk, InstanceId instance, uint32_t version, ServerId server);
-  // The same where it is of an older version than its record.
+  // Reports a replica whose version is older than its chunk's record requires. Otherwise like Add.
   void AddStale(ChunkId chunk, InstanceId instance, uint32_t version);
-  // The lost blocks of a record, where they are news: after a restart, or in a copy of the chunk.
+  // Loads the lost blocks listed in `record`, unless they are known already, and marks its up-to-date replicas as
+  // damaged. Needed after a restart, and for a new copy of a chunk.
   void AddRecorded(ChunkId chunk, const pb::ChunkRecord& record);
-  // A new part with lost blocks. It rests for that long, unless it turns bad: another would be no better.
+  // Marks a replica or part as damaged because its chunk has lost blocks. A rebuilt part would lack them too, so Rests
+  // returns true for the time `rest`, unless the whole part turns bad.
   void AddIncurable(ChunkId chunk, InstanceId instance, Duration rest);
   bool Rests(InstanceId instance) const;
-  // A part has left its record, or has proved good.
+  // Forgets a bad erasure-coded part, because it has left its chunk's record or has proved to be good.
   void Clear(InstanceId instance);
-  // The server was started again, perhaps with a disk that it lacked: its next inventory tells.
+  // Forgets the replicas reported missing on `server`. Call when it has restarted, since a missing disk may be back;
+  // its next list of replicas shows which are still missing.
   void ForgetAbsent(ServerId server);
 
-  // Called often: starts what is due.
+  // Starts the recoveries that are due. Call often.
   void Tick();
   void ServersChanged();
 
  private:
   struct Replica {
     uint32_t version = 0;
-    bool again = false;      // reported since its recovery began
-    bool forgotten = false;  // while it was being worked on
-    Duration pause{};        // after its last failure
+    bool again = false;      // the replica was reported again since its recovery began
+    bool forgotten = false;  // the replica no longer counts as bad; this entry awaits removal
+    Duration pause{};        // the current delay between attempts
     SteadyTime rests_until{};
-    std::optional<SteadyTime> sleeps_until{};  // its key in `due_`, while its lost blocks are all that is wrong
+    // Set while the replica's only fault is blocks that are lost everywhere: the time of its retry, its key in `due_`.
+    std::optional<SteadyTime> sleeps_until{};
   };
   Task<void> RunInTurn(InstanceId instance);
   Task<void> Run(InstanceId instance);
@@ -62,9 +68,9 @@ class BadReplicas : ChunkContext {
   const Builder& builder_;
   Recovery& recovery_;
 
-  std::map<InstanceId, Replica> replicas_;     // those of KnownDamage::bad, and some forgotten ones
-  std::multimap<SteadyTime, InstanceId> due_;  // those not being worked on
-  size_t running_ = 0;                         // the others
+  std::map<InstanceId, Replica> replicas_;     // an entry for each of KnownDamage::bad, plus those marked `forgotten`
+  std::multimap<SteadyTime, InstanceId> due_;  // replicas that wait for a recovery, by when it is due
+  size_t running_ = 0;                         // the number of replicas being worked on
 };
 
 }  // namespace shoal::meta

@@ -39,7 +39,8 @@ class Builder : ChunkContext {
   BuildOrder OrderFor(ChunkId chunk, const pb::ChunkRecord& record, const pb::ReplicaRecord& piece,
                       BlockLoss lost = BlockLoss::kRefuse) const;
   // Sends the BUILD request to its chunkserver and waits. On success the new replica or erasure-coded part is verified
-  // and synced, but not yet in the chunk's record. Fails with that server's error, or with kUnavailable.
+  // and synced, but not yet in the chunk's record. Fails with that server's error, or if the server is unavailable or
+  // takes longer than TransferTimeout.
   Task<Result<pb::BuildResponse>> Build(const BuildOrder* order);
   // Orders the deletion of a built replica or part, unless the chunk's record lists it.
   Task<Status> Discard(ChunkId chunk, pb::ReplicaRecord piece, uint32_t version);

@@ -31,9 +31,9 @@ class Converter : ChunkContext {
   };
   // Carries out `conversion`. Recovery::Convert, its only caller, documents the errors.
   Task<Status> Convert(Conversion conversion, Control* control);
-  // Turns an erasure-coded chunk back into replicas for a waiting client: as many as can be placed, and at least the
-  // minimum that a write needs. Errors: kNoSpace, kNotEnoughServers, kUnavailable (too few parts); kNotReady is worth
-  // another try.
+  // Turns an erasure-coded chunk back into replicas for a waiting client: as many of the wanted copies as can be
+  // placed, and at least the minimum that a write needs. Errors include kNoSpace, kNotEnoughServers, kUnavailable (as
+  // with too few parts) and kNotReady, which is worth another try.
   Task<Status> Thaw(ChunkId chunk);
 
  private:
@@ -62,7 +62,8 @@ class Converter : ChunkContext {
   Task<void> DiscardUnused(std::shared_ptr<Job> job);
 
   // ---- converter_freeze.cc ----
-  // Stops writes on all replicas and stores their checksum table in job->coding. Fails unless all have the same table.
+  // Stops writes on all replicas, and stores the size and digest of their checksum table in job->coding. Fails unless
+  // all are sound and have the same table, and with kNoData if the chunk is too small to code.
   Task<Status> FreezeAll(Job* job, Control* control);
   Task<Result<pb::FreezeReplicaResponse>> FreezeOne(const Job* job, const pb::ReplicaRecord* replica);
   // Makes a replica that has left the chunk's record stop serving reads, and waits for that. Its data would become

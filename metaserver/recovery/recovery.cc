@@ -21,10 +21,11 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kRaiseTimeout = 60s;  // levelling may copy a whole chunk
+constexpr Duration kRaiseTimeout = 60s;  // making a replica equal to the source may copy a whole chunk
 constexpr Duration kAttemptTime = 25s;
-constexpr int kAttempts = 5;                // each may find another source unreadable
-constexpr Duration kHopelessPause = 200ms;  // before "no replica is live" is answered: the asker tries again at once
+constexpr int kAttempts = 5;  // each attempt may find that its source replica is unreadable
+// The delay before answering that no replica is usable. It slows down callers, which retry at once.
+constexpr Duration kHopelessPause = 200ms;
 constexpr Duration kLately = 5s;
 const size_t kMaxFailed = TestCap<size_t>(10000, 8);
 
@@ -100,7 +101,8 @@ Task<Status> Recovery::Recover(RecoveryRequest request, bool* cramped) {
 Task<Status> Recovery::Convert(Conversion conversion) {
   RecoveryRequest unfreeze{.chunk = conversion.chunk, .version = conversion.version, .for_write = false};
   if (Running(conversion.chunk)) co_return Fail(ErrorCode::kBusy, "the chunk is being recovered");
-  auto run = std::make_shared<Run>(background_.loop());  // its status stays good: no waiter inherits an error
+  // The run's status stays ok, so that callers who wait for it don't inherit the conversion's error.
+  auto run = std::make_shared<Run>(background_.loop());
   run->conversion = Converter::Control();
   Converter::Control& control = *run->conversion;
   running_[conversion.chunk] = run;
@@ -108,11 +110,13 @@ Task<Status> Recovery::Convert(Conversion conversion) {
   running_.erase(unfreeze.chunk);
   run->done.WakeAll();
   unfreeze.bad = control.outvoted;
-  // A recovery would leave out the replica of a server that is away. The next attempt recovers it when it is back.
+  // A failed conversion has left writes stopped on the replicas, and a recovery resumes them. Put that off while a
+  // server is absent, unless a replica was found bad, since the recovery would exclude that server's replica.
   const bool all_live = std::ranges::all_of(control.frozen, [this](ServerId s) { return servers_.IsLive(s.value); });
   if (!converted && !control.frozen.empty() && (all_live || unfreeze.bad)) {
-    if (control.cancelled && !unfreeze.bad) co_await background_.loop().Yield();  // the waiter's request goes first
-    (void)co_await Recover(unfreeze);                                             // else by the next reader or writer
+    // If a waiting Recover call cancelled the conversion, let its request go first.
+    if (control.cancelled && !unfreeze.bad) co_await background_.loop().Yield();
+    (void)co_await Recover(unfreeze);  // if this fails, the next reader or writer recovers the chunk
   }
   co_return converted;
 }
@@ -126,7 +130,8 @@ Status Recovery::NeedReplicas(View& view, ChunkId chunk, const pb::ChunkRecord& 
 }
 
 Task<Status> Recovery::RunAll(RecoveryRequest request, std::shared_ptr<Run> run) {
-  // After a restore, an intent would keep the newer replicas of servers that have yet to report from being adopted.
+  // After a metadata restore, wait until the servers have reported their replicas. Recording a pending version earlier
+  // would keep newer replicas on those servers from being adopted.
   while (!life_.reconciled && !background_.stopping()) co_await background_.WaitForChange();
   Status status;
   for (int i = 0; i < kAttempts; i++) {
@@ -137,7 +142,7 @@ Task<Status> Recovery::RunAll(RecoveryRequest request, std::shared_ptr<Run> run)
     co_await background_.WaitForChange();
   }
   if (!status) {
-    if (status.error().code != ErrorCode::kNotFound) {  // else it was deleted meanwhile
+    if (status.error().code != ErrorCode::kNotFound) {  // kNotFound only means that the chunk was deleted
       journal_.Note({.kind = EventKind::kRecoveryFailed,
                      .text = fmt::format("chunk {:016x} could not be recovered: {}", request.chunk.value,
                                          ToString(status.error())),
@@ -178,8 +183,8 @@ Task<Status> Recovery::Attempt(const RecoveryRequest* request, Run* run) {
   co_return Status();
 }
 
-// It has taken in a small copy, and left out only what that replaces. The events of these two say all, and there may be
-// millions.
+// Returns whether the recovery only added a small, batched copy and excluded at most the replicas that it replaces. No
+// event is logged for that: the copy and the removal have their own events, and there may be millions.
 bool Recovery::IsRoutine(const RecoveryRequest& request, const Plan& plan) const {
   return request.batched && request.extra && std::ranges::all_of(plan.members, [&](const Member& m) {
            if (!m.left_out) return true;
@@ -217,7 +222,7 @@ void Recovery::NoteOldSource(ChunkId chunk, InodeId file, const Member& source) 
                  .server = ServerId(source.replica.server())});
 }
 
-// From the stored intent to the committed record.
+// Runs a recovery from the point where its pending version is stored until the new record is durable.
 Task<Status> Recovery::Carry(Plan* plan, const RecoveryRequest* request) {
   co_await FreezeAll(plan, request);
   FAULT_POINT("version-raise:all-frozen");
@@ -245,7 +250,7 @@ Status Recovery::Withdraw(View& view, ChunkId chunk, const Plan& plan) {
   if (pb::ReplicaRecord* outdated = MutableRetired(view, chunk, *changed, plan.outdated)) outdated->clear_digest();
   if (!plan.untouched) return {};
   changed->clear_pending_version();
-  changed->set_lease(plan.lease_before);  // it has fenced nobody
+  changed->set_lease(plan.lease_before);  // the new fencing token has locked out no writer
   return {};
 }
 
@@ -256,7 +261,7 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
   plan->done = IsCoded(*record);
   if (plan->done) return {};
   const bool has_bad = request.bad && FindReplica(*record, request.bad) && record->version() <= request.version;
-  // The repairer and the balancer may both have had one made.
+  // Refuse a second replica on one server. Repair and the balancer may both have made a copy there.
   const pb::ReplicaRecord* there = request.extra ? ReplicaOn(*record, ServerId(request.extra_server)) : nullptr;
   if (there && there->instance() != request.surplus.value) {
     return Fail(ErrorCode::kExists,
@@ -274,7 +279,8 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
   if (request.for_write) {
     TRY(servers_.CheckEnoughToWrite(record->copies()));
   }
-  // Only the replica that this recovery is to leave out counts as bad: others may yet answer well.
+  // Count only the replica that this recovery is to exclude as bad. Others that were reported may still turn out
+  // usable.
   plan->bad = request.damaged || (request.absent && KeptDigest(life_, *record)) ? InstanceId() : request.bad;
   auto facts_of = [&, now = BootNow()](const pb::ReplicaRecord& r) {
     return ReplicaFacts{servers_.PresenceOf(r.server(), now),
@@ -294,25 +300,27 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
   changed->set_lease(plan->lease);
   plan->record = *changed;
   plan->members.clear();
-  plan->members.reserve(changed->replicas().size() + retired.size() + 1);  // and a fresh copy
+  plan->members.reserve(changed->replicas().size() + retired.size() + 1);  // + 1 for a new copy (`request.extra`)
   plan->done = false;
   for (const pb::ReplicaRecord& r : changed->replicas()) plan->members.push_back({.replica = r});
   plan->members.insert(plan->members.end(), retired.begin(), retired.end());
   return {};
 }
 
-// Decides who stays, and brings them to the new version.
+// Decides which replicas stay, and brings them to the new version.
 Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
   CO_TRY_ASSIGN(const RollCall call, ChooseMembers(request->chunk, plan));
   plan->doubtful = call.doubtful;
   plan->await_others = call.await_others;
   plan->refuse_torn = call.refuse_torn;
   if (call.verdict == RollCall::Verdict::kPlaceAnew) {
-    // Doubt has every client read back all that it has not synced.
+    // No replica has any data, so record that writes may be lost. That makes clients read back their unsynced writes,
+    // so skip it if the only writer has crashed without any acknowledged write.
     if (!request->interrupted || plan->record.writers_size() > 1) NoteDoubt(request->chunk);
-    co_return Status();  // by the commit
+    co_return Status();  // the commit chooses the new replicas
   }
-  const bool away = std::ranges::any_of(plan->members, [this](const Member& m) {  // it may have more than is in reach
+  // Is any replica on a dead server that is expected back? It may have blocks that the live replicas lack.
+  const bool away = std::ranges::any_of(plan->members, [this](const Member& m) {
     return servers_.IsDead(m.replica.server()) && !servers_.IsGone(m.replica.server());
   });
   Member* source = &plan->members[call.source];
@@ -339,16 +347,19 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
   co_return JudgeUnraised(*request, *source, plan);
 }
 
-// Whatever was written to the chunk was sent when lower transactions were known. It is noted before the first replica
-// is raised: that one is not in doubt any more, to no sync that asks from then on, nor to the next attempt.
+// Records that the chunk may have lost unsynced writes, under a transaction number above any that its writers have
+// seen. Call before the first replica gets the new version. From then on that replica looks complete, both to a
+// client's sync and to the next attempt.
 void Recovery::NoteDoubt(ChunkId chunk) { damage_.AddDoubt(chunk, TxnId(commit_.submitted().value + 1)); }
 
-// Those that could not be levelled and raised: the recovery is tried again, or goes on without them.
+// Handles the replicas that failed to get the new version: either excludes them, or returns kNotReady so that the
+// recovery is retried.
 Status Recovery::JudgeUnraised(const RecoveryRequest& request, const Member& source, Plan* plan) const {
   for (const Member& m : plan->members) {
-    // The source is to blame, not the one that tried to read it (which may have the last good copy). If it is bad, its
-    // own server has seen that, and says so in the next attempt.
-    const bool source_has_died = m.retired && !servers_.IsLive(source.replica.server());  // it gets no other try
+    // If copying from the source failed, retry rather than exclude the replica that was copying, which may be the last
+    // good one. If the source is bad, its own server has noticed, and reports that in the next attempt.
+    // Also retry if the source died while a removed replica was rejoining, since that one would get no second chance.
+    const bool source_has_died = m.retired && !servers_.IsLive(source.replica.server());
     if (m.left_out || m.raised || (m.error.code != ErrorCode::kChainFailed && !source_has_died)) continue;
     return Fail(ErrorCode::kNotReady, fmt::format("chunk {:016x}: server {} can't be used as the source: {}",
                                                   request.chunk.value, source.replica.server(), ToString(m.error)));
@@ -356,7 +367,7 @@ Status Recovery::JudgeUnraised(const RecoveryRequest& request, const Member& sou
   for (Member& m : plan->members) {
     if (m.left_out || m.raised) continue;
     bool is_extra = m.retired || (request.extra && m.replica.instance() == request.extra.value);
-    // A full disk stays full while the writers wait: the source has everything.
+    // Exclude a replica on a full disk at once. Retrying would only make writers wait, and the source has all the data.
     bool hopeless = IsReplicaError(m.error.code) || m.error.code == ErrorCode::kNoSpace;
     if (!is_extra && !hopeless && !servers_.IsDead(m.replica.server())) {
       return Fail(ErrorCode::kNotReady, fmt::format("recovering chunk {:016x} on server {}: {}", request.chunk.value,
@@ -386,8 +397,8 @@ Task<void> Recovery::CopyTo(const Plan* plan, ChunkId chunk, Member* member, con
   if (!done) member->error = done.error();
 }
 
-// One whose process was killed is believed where nobody else has a block: when the others have been asked, by the
-// recovery before.
+// Decides whether to take blocks from replicas whose server was killed, and whether to give up on blocks that are good
+// nowhere. Such replicas are trusted only after an earlier recovery has failed to find the blocks on the others.
 void Recovery::ChooseTrust(ChunkId chunk, const Member& source, bool away, Plan* plan) const {
   const bool killed = std::ranges::any_of(
       plan->members, [&](const Member& m) { return &m != &source && !m.left_out && m.frozen.exists() && m.killed(); });
@@ -401,7 +412,7 @@ void Recovery::FillOthers(const Plan& plan, const Member& member, const Member* 
   uint32_t sure = 0;
   enum Trust { kCertain, kKilled, kRebooted, kBad };
   auto trust = [](const Member& m) {
-    // What it has is right where it is exactly what is missing.
+    // Rank bad and possibly outdated replicas last. A block from them is used only if it is exactly the missing one.
     if (m.outcome == Outcome::kBad || m.frozen.suspect()) return kBad;
     return !m.frozen.in_doubt() ? kCertain : m.killed() ? kKilled : kRebooted;
   };
@@ -415,7 +426,8 @@ void Recovery::FillOthers(const Plan& plan, const Member& member, const Member* 
       other->set_server(m.replica.server());
       other->set_instance(m.replica.instance());
       other->set_address(entry->address);
-      // Where all are in doubt, none has less to say than another.
+      // If `member` may itself have lost unsynced writes, the other replicas in that state are no worse, and count as
+      // reliable too.
       sure += class_of == kCertain || (class_of != kBad && member.frozen.in_doubt()) ||
               (class_of == kKilled && plan.trusting);
     }
@@ -431,7 +443,7 @@ void Recovery::NoteLost(ChunkId chunk, const Plan& plan) {
 }
 
 Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const Member* source) {
-  if (source && !member->frozen.exists()) {  // never written there: a whole copy
+  if (source && !member->frozen.exists()) {  // the replica does not exist yet, so copy all of it
     co_await CopyTo(plan, chunk, member, source);
     co_return;
   }
@@ -458,7 +470,8 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   request.set_want_digest(first);
   request.set_order(plan->order);
   request.set_lease(plan->lease);
-  // Before a write, asking the source also shows whether the members reach each other.
+  // Given the source's digest, an equal replica need not contact the source. Allow that only for batched background
+  // work: before a write, the contact also shows whether the replicas can reach each other.
   const bool batched = plan->run->batched;
   if (!first && batched && plan->digest != kUnknownDigest) request.set_source_digest(plan->digest);
   Result<pb::SetVersionResponse> done =

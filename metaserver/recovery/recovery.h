@@ -18,69 +18,86 @@
 
 namespace shoal::meta {
 
-// What is asked of a recovery. A plain value.
+// The parameters of one recovery.
 struct RecoveryRequest {
   ChunkId chunk;
-  uint32_t version = 0;       // what the asker saw: when the record has a higher one by now, all is done
-  InstanceId bad;             // a replica to be left out (found bad while the record had at most `version`), or none
-  bool damaged = false;       // `bad` is so in places only: it stays, and is healed
-  bool absent = false;        // `bad` is only out of reach: it may be right when its disk returns
-  uint32_t extra_server = 0;  // a fresh copy to be taken in
+  // The chunk version that the caller saw. If the record already has a higher one, the recovery is normally skipped.
+  uint32_t version = 0;
+  InstanceId bad;             // a replica to exclude, found bad at a version up to `version`; or none
+  bool damaged = false;       // only some blocks of `bad` are damaged, so keep it and repair it
+  bool absent = false;        // `bad` is only missing or outdated, and may be good if its disk returns
+  uint32_t extra_server = 0;  // the server of `extra`, a newly made replica to add to the chunk
   InstanceId extra;
-  InstanceId surplus;        // a good replica that may go: it does if the others, all level, are as many as wanted
-  bool for_write = true;     // needs min-copies servers
-  bool no_space = false;     // members whose disks are full are left out, while min-copies stay
-  ServerId last;             // becomes the end of the chain: the writer can't reach it as its head
-  bool interrupted = false;  // its writer crashed, and had no answer to an uncommitted write: so it can miss none
-  InstanceId recall;         // a retired replica that rejoins if it is current
-  bool accept_old = false;   // outdated and retired replicas take part as suspect ones; see CallRoll
-  bool batched = false;      // its orders go in batches, until somebody waits for the chunk
+  // A good replica to remove, provided that the chunk still has the wanted number of replicas afterwards.
+  InstanceId surplus;
+  bool for_write = true;  // fail unless enough servers for a write (min-copies) may be alive
+  bool no_space = false;  // exclude the replicas on full disks, provided that min-copies others remain
+  ServerId last;  // Move this server to the end of the write chain, because the writing client can't reach it directly.
+  // The writing client crashed, and none of its uncommitted first writes was acknowledged. So if no replica has any
+  // data, that client has lost nothing.
+  bool interrupted = false;
+  InstanceId recall;  // a replica removed from the chunk but not deleted yet; rejoins if up to date
+  // Let outdated and removed replicas take part, even though the latest writes may then be lost (see CallRoll).
+  bool accept_old = false;
+  // Batch the requests to chunkservers with those of other chunks, until somebody waits for this chunk.
+  bool batched = false;
 };
 
-// Of a replica that its server reports as in doubt. Nothing happens when it was recovered since, or no
-// record has it.
+// Returns the request to recover a replica that may have lost writes, as reported by its server. The request has no
+// effect if the chunk has been recovered since, or does not list the replica.
 RecoveryRequest RecoveryOfInDoubt(const pb::ReplicaReport& replica);
 
-// Raises versions: a durable intent in the chunk record, freeze of all members, CallRoll says which is the source and
-// which are left out, the others are levelled and raised, the record is committed and durable when Recover returns.
-// Beyond that a member is left out when `bad` names it, when it has no room to be levelled, or when it is full, that is
-// asked about, and min-copies others stay; never the last good one. A member whose server neither answers nor is dead
-// is waited for. When nobody can be raised, nothing has changed.
+// Makes a chunk's replicas equal under a new version. A recovery durably records the next version, and stops writes on
+// all replicas. CallRoll then chooses the source replica and those to exclude. The others copy the blocks in which they
+// differ from the source, and store the new version. The new record is durable when Recover returns.
 //
-// Where fewer than min-copies are raised, members whose servers are dead stay in the record, and lag: else a fault of
-// the last disk would lose what they still have.
+// A replica is also excluded if the request names it as `bad`, if it has no room for the copied blocks, or, with
+// `no_space`, if its disk is full and min-copies others remain. The last good replica is never excluded. The recovery
+// waits for a server that neither answers nor is dead. If no replica can take the new version, the chunk keeps its old
+// one.
 //
-// Members that are left out are retired (retired.h). Retired replicas give blocks that have the expected checksums. One
-// that is recalled takes part like a member that lags, if it is verified or its server has no doubt of it.
+// If fewer than min-copies replicas get the new version, those on dead servers stay in the record, marked as lagging.
+// Otherwise one more disk failure would lose data that they still have.
 //
-// Members that are damaged in places stay: they are levelled, with blocks of the source or of each other. One of them
-// is the source only where no member is whole; it is healed by the others first, those that are left out included. If a
-// block is good on none of them, the recovery goes on when no server is away that may have it and come back (the block
-// stays unreadable, KnownDamage::lost_blocks), else it fails and all replicas stay as they are.
+// Excluded replicas are retired: removed from the chunk, but not deleted yet (retired.h). They can still supply blocks
+// that have the expected checksums. One named by `recall` takes part like a lagging replica, if its checksums are
+// verified or its server has no reason to doubt it.
 //
-// A coded chunk is thawed by a recovery for writing, and left alone by any other.
+// A replica with some damaged blocks stays, and is repaired from the source or the other replicas. It is the source
+// only if no replica is intact, and is then first repaired from the others, excluded ones included. If a block is good
+// nowhere, the recovery fails while an absent server may still bring it back. Otherwise it goes on, and the block stays
+// unreadable (KnownDamage::lost_blocks).
 //
-// One recovery per chunk at a time; who comes second waits for the first. Namespace thread; owner: ChunkService.
-// Errors: kNotFound (no such chunk), kNotEnoughServers, kUnavailable (no live replica), kNotReady (a member could not
-// be asked in time).
+// A recovery for writing turns an erasure-coded chunk back into replicas; any other leaves such a chunk alone.
+//
+// Only one recovery runs per chunk; a second caller waits for it. Errors include kNotFound (no such chunk),
+// kNotEnoughServers, kUnavailable (no usable replica is live) and kNotReady (a replica's server did not answer in
+// time). Namespace thread; owner: ChunkService.
 class Recovery : ChunkContext {
  public:
   Recovery(const ChunkContext& context, Converter& converter) : ChunkContext(context), converter_(converter) {}
-  // `cramped`, with `no_space`: is set when full members had to stay.
+  // Runs a recovery. With `request.no_space`, sets `*cramped` if replicas on full disks had to be kept.
   Task<Status> Recover(RecoveryRequest request, bool* cramped = nullptr);
-  // Changes a chunk's form (converter.h); any Recover of the chunk cancels that. After an error the old form counts.
-  // kBusy: the chunk may be written, is being recovered, or is not as the asker saw it. kCancelled: a Recover came.
-  // kNoData: it has less than kMinCodedBytes, though its record did not say so. kNotSupported: a replica is on an older
-  // server. kUnavailable, kCorrupt: it needs a repair first. kNoSpace; kNotReady: another try may succeed.
+  // Converts a chunk between replicas and erasure-coded parts (converter.h). After an error, the chunk keeps its old
+  // form. Errors include:
+  // - kBusy: the chunk may be being written, is being recovered, or has changed since the caller read it.
+  // - kCancelled: Recover was called for the chunk.
+  // - kNoData: it has less than kMinCodedBytes of data, although its record did not say so.
+  // - kNotSupported: a replica is on a server that is too old.
+  // - kUnavailable, kCorrupt: it needs a repair first.
+  // - kNoSpace: there is no room for the new form.
+  // - kNotReady: another try may succeed.
   Task<Status> Convert(Conversion conversion);
-  // Part of an operation that can't do with parts: thaws the chunk, or cancels its coding.
+  // Call inside an operation that needs the chunk as replicas. If the chunk is erasure-coded, or being converted, has a
+  // recovery turn it into replicas or cancel the conversion, and then restarts the operation.
   Status NeedReplicas(View& view, ChunkId chunk, const pb::ChunkRecord& record);
-  // Replicas are being raised just now: wait before reading them.
+  // Returns whether the chunk's replicas are getting a new version right now, so that reads must wait.
   bool Raising(ChunkId chunk) const;
   bool Running(ChunkId chunk) const { return running_.contains(chunk); }
-  // The last one failed moments ago: who only wants to read need not try again.
+  // Returns whether the chunk's last recovery failed within the past five seconds. Readers then need not start another.
   bool FailedLately(ChunkId chunk) const;
-  // The source that the last one could neither raise nor replace, and which needs a copy. Told once.
+  // Returns, and forgets, a replica that a recovery wants copied off its server, because that server's disk is failed
+  // or full or others can't use the server. Returns none if there is no such replica.
   InstanceId TakeStranded(ChunkId chunk);
   void ServersChanged() { failed_.clear(); }
   Task<Status> WaitFor(ChunkId chunk);
@@ -92,7 +109,7 @@ class Recovery : ChunkContext {
     bool raising = false;
     bool cramped = false;
     bool batched = false;
-    std::vector<uint32_t> batched_to;  // servers
+    std::vector<uint32_t> batched_to;  // the servers that get this recovery's batched requests
     std::optional<Converter::Control> conversion;
     Status status;
   };
@@ -103,37 +120,38 @@ class Recovery : ChunkContext {
     pb::FreezeReplicaResponse frozen;
     bool raised = false;
     bool left_out = false;
-    bool retired = false;  // it is no member unless it is raised
-    bool newer = false;    // see MemberFacts
+    bool retired = false;  // the replica was removed from the chunk; it rejoins only if it gets the new version
+    bool newer = false;    // the replica has writes that the metadata, restored from a backup, lacks
     Error error;
-    // It has missed recoveries, but is equal to the replicas that they raised.
+    // Returns whether the replica missed a recovery, but has the same checksums as the replicas that took part.
     bool verified() const { return Lags(replica) && replica.digest() && frozen.digest() == replica.digest(); }
-    // In doubt, but its system went on: it has what it had, unless its disk lost power alone.
+    // Returns whether the server's process stopped uncleanly but its machine did not reboot. The replica then has its
+    // unsynced writes, unless the disk alone lost power.
     bool killed() const { return frozen.in_doubt() && !frozen.rebooted() && !frozen.suspect(); }
   };
   struct Plan {
     bool done = false;
     bool thaw = false;
     bool accept_old = false;
-    InstanceId bad;          // is left out without being asked
-    pb::ChunkRecord record;  // as the intent left it
+    InstanceId bad;          // a replica to exclude without contacting its server
+    pb::ChunkRecord record;  // the chunk's record, with this recovery's pending version
     uint32_t new_version = 0;
     uint64_t lease = 0;
-    uint64_t lease_before = 0;  // the record's
+    uint64_t lease_before = 0;  // the record's fencing token before this recovery
     uint64_t order = 0;
     std::vector<Member> members;
-    bool untouched = false;          // no replica can have a version above the record's
-    bool accept_lost = false;        // blocks that are good nowhere are given up: nobody is left to ask
-    std::vector<uint32_t> lost;      // blocks that are good on no member
-    std::optional<uint32_t> blocks;  // that have data in the source, if it told
-    uint64_t digest = 0;             // of the source's checksum table, if it told
-    uint32_t restored_version = 0;   // the source's, if it is from before a restore
-    InstanceId outdated;             // the recalled replica, if it may be old
-    bool doubtful = false;           // what was not synced may be lost
-    bool await_others = false;       // see RollCall
-    bool refuse_torn = false;        // likewise
-    bool from_suspect = false;       // the source was
-    bool trusting = false;           // blocks that nobody else has are taken from replicas whose process was killed
+    bool untouched = false;          // no replica can have a version above the record's yet
+    bool accept_lost = false;        // give up on blocks that are good nowhere; no other replica is left to ask
+    std::vector<uint32_t> lost;      // blocks that are good on no replica
+    std::optional<uint32_t> blocks;  // how many blocks of the source replica have data, if reported
+    uint64_t digest = 0;             // digest of the source replica's checksum table, if reported
+    uint32_t restored_version = 0;   // the source replica's version, if it predates a metadata restore
+    InstanceId outdated;             // a removed replica that was to rejoin, but may be an old copy
+    bool doubtful = false;           // unsynced writes may have been lost
+    bool await_others = false;       // wait for an absent replica before judging a block that fails its checksum
+    bool refuse_torn = false;        // treat a block that fails its checksum as corrupt, not as half-written
+    bool from_suspect = false;       // the source replica may be an old copy
+    bool trusting = false;           // take blocks that nobody else has from replicas whose server was killed
     SteadyTime deadline;
     Run* run = nullptr;
   };
@@ -153,31 +171,32 @@ class Recovery : ChunkContext {
   Task<Result<Member*>> RaiseHeir(Plan* plan, const RecoveryRequest* request, Member* source);
   Task<void> RaiseOne(Plan* plan, ChunkId chunk, Member* member, const Member* source);
   Task<void> CopyTo(const Plan* plan, ChunkId chunk, Member* member, const Member* source);
-  // Who else may have good blocks where this member or its source has none.
   void ChooseTrust(ChunkId chunk, const Member& source, bool away, Plan* plan) const;
+  // Lists in `request` the other replicas that may supply blocks which both `member` and `source` lack, most reliable
+  // first.
   void FillOthers(const Plan& plan, const Member& member, const Member* source, pb::SetVersionRequest* request) const;
   bool IsRoutine(const RecoveryRequest& request, const Plan& plan) const;
   void NoteRaise(ChunkId chunk, const Plan& plan) const;
   void NoteOldSource(ChunkId chunk, InodeId file, const Member& source) const;
   void NoteLost(ChunkId chunk, const Plan& plan);
 
-  // recovery_freeze.cc
+  // Defined in recovery_freeze.cc.
   Task<void> FreezeAll(Plan* plan, const RecoveryRequest* request);
   void HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& frozen) const;
   void JudgeAge(const pb::ChunkRecord& record, Member* member) const;
   Task<void> FreezeOne(const Plan* plan, ChunkId chunk, Member* member);
   Task<void> AwaitVerdicts(const Plan* plan);
   MemberFacts FactsOf(const Plan& plan, const Member& member) const;
-  // Marks who is left out. An error: nothing can be raised now.
+  // Decides which replicas stay, and marks the others as `left_out`. Fails if the recovery can't proceed now.
   Result<RollCall> ChooseMembers(ChunkId chunk, Plan* plan) const;
 
-  // recovery_retired.cc
+  // Defined in recovery_retired.cc.
   std::vector<Member> RetiredMembers(const RecoveryRequest& request, const pb::ChunkRecord& record) const;
   static void SiftRetired(Plan* plan);
   void FillRetired(const Plan& plan, pb::SetVersionRequest* request) const;
   static void LeaveOutRivals(Plan* plan);
 
-  // recovery_commit.cc
+  // Defined in recovery_commit.cc.
   void LeaveOutFull(const RecoveryRequest& request, Plan* plan);
   void LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const;
   static void NoteMissed(const Plan& plan, pb::ReplicaRecord* absentee);
@@ -189,12 +208,15 @@ class Recovery : ChunkContext {
   Status PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas);
 
   Converter& converter_;
-  Turnstile turnstile_{background_};  // after each step of those that are batched: thousands may end together
+  // Limits how many batched recoveries continue per iteration of the event loop, since thousands may finish a step
+  // together.
+  Turnstile turnstile_{background_};
 
   std::unordered_map<ChunkId, std::shared_ptr<Run>> running_;
   std::map<ChunkId, InstanceId> stranded_;
-  std::set<ChunkId> missing_blocks_;  // the last recovery found blocks of them that are good on no replica that is sure
-  std::unordered_map<ChunkId, SteadyTime> failed_;  // when, of those that failed lately
+  // Chunks whose last recovery failed because some blocks were good on no fully trusted replica.
+  std::set<ChunkId> missing_blocks_;
+  std::unordered_map<ChunkId, SteadyTime> failed_;  // when each recent failed recovery ended
 };
 
 }  // namespace shoal::meta

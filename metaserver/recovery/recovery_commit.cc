@@ -26,8 +26,9 @@ Status NoteCaughtUp(View& view, ChunkId chunk, const pb::ReplicaRecord& replica,
 
 }  // namespace
 
-// Chooses replicas for a chunk of which no server has any data. Reuses the servers in `replicas` and adds others, up to
-// `copies`. All get new instance numbers, so that a file left by a refused write is not mistaken for one of them.
+// Chooses replicas for a chunk of which no server has any data. Reuses the servers in `replicas`, those being drained
+// only as a last resort, and adds others, up to `copies`. All get new instance numbers, so that a file left by a
+// refused write is not mistaken for one of them.
 Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas) {
   std::vector<ServerId> servers, draining;
   for (const auto& r : *replicas) {
@@ -57,8 +58,8 @@ Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::v
   return {};
 }
 
-// Returns whether a writer of the chunk has an expired or overdue session. Such a client does not resend its
-// unacknowledged writes.
+// Returns whether a writer of the chunk has an expired session, or is late to reconnect after a restart. Such a client
+// may never resend its unacknowledged writes.
 bool Recovery::HasSilentWriter(const pb::ChunkRecord& record) const {
   return std::ranges::any_of(record.writers(), [this](uint64_t writer) {
     return sessions_.Lapsed(SessionId(writer)) || sessions_.IsLate(SessionId(writer));
@@ -99,9 +100,9 @@ void Recovery::LeaveOutFull(const RecoveryRequest& request, Plan* plan) {
   }
 }
 
-// Drops from the recovery the surplus replica that the request wants deleted, if enough others remain. That replica has
-// received the new version too, but clients are not told its location any more, so nobody reads it while it awaits
-// deletion.
+// Drops from the recovery the surplus replica that the request wants deleted, if enough others remain and no block is
+// lost. That replica has received the new version too, but clients are not told its location any more, so nobody reads
+// it while it awaits deletion.
 void Recovery::LeaveOutSurplus(const RecoveryRequest& request, Plan* plan) const {
   if (!request.surplus) return;
   auto is_surplus = [&](const Member& m) { return m.replica.instance() == request.surplus.value; };

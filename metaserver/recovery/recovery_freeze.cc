@@ -11,7 +11,7 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kFreezeTimeout = 1s;  // per request to stop writes; retried until the server's lease expires
+constexpr Duration kFreezeTimeout = 1s;  // per request to stop writes, which is retried after a timeout
 constexpr Duration kVerdictWithin = 5s;  // time for two network probes of an unreachable server to fail
 
 // The time for a server to return after a kill or a cluster-wide power cut. Until then a recovery waits for it, rather
@@ -124,9 +124,9 @@ Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) 
   }
 }
 
-// Waits a few seconds if other servers have just reported a replica's server as unreachable. That replica could
-// otherwise become the recovery's source and exclude the working ones. The wait lets the network probes between the
-// chunkservers determine whether its server is at fault.
+// Waits a few seconds if other servers have just reported a replica's server as unreachable, and too few replicas for a
+// write can connect to it. That replica could otherwise become the recovery's source and exclude the working ones. The
+// wait lets the network probes between the chunkservers determine whether its server is at fault.
 Task<void> Recovery::AwaitVerdicts(const Plan* plan) {
   const Reach& reach = servers_.reach();
   BootTime end{0};

@@ -42,7 +42,8 @@ void Recovery::FillRetired(const Plan& plan, pb::SetVersionRequest* request) con
 }
 
 // Excludes each retired replica (one that awaits deletion) whose server has another replica in this recovery, because
-// the chunk's record may list only one per server. Requires that retired replicas come last in the plan.
+// the chunk's record may list only one per server. Requires that in the plan, retired replicas follow the chunk's
+// current ones.
 void Recovery::LeaveOutRivals(Plan* plan) {
   std::set<uint32_t> servers;
   for (Member& m : plan->members) {

@@ -48,7 +48,8 @@ bool Copier::ChooseSource(uint32_t preferred, ReplicaCopy* copy) {
   return true;
 }
 
-// A writer would wait for the batches of the recovery that takes the copy in.
+// Returns whether to batch this copy's requests with others: only for a small chunk in the background that nobody may
+// be writing. A writer would have to wait for the batches of the recovery that adds the copy.
 bool Copier::IsBatched(const ReplicaCopy& copy) const {
   return copy.background && IsWorthBatching(copy.record) && writers_.IsQuiet(copy.record);
 }
@@ -129,7 +130,8 @@ Task<Status> Copier::DiscardCopy(const ReplicaCopy* copy) {
   co_return co_await builder_.Discard(copy->chunk, TargetOf(*copy), copy->record.version());
 }
 
-// At most one of a version is kept: a rescue may fail again and again.
+// Returns whether a discarded copy should be kept, because the chunk has no readable replica left. Keeps at most one
+// copy per version, since an attempt to save the chunk may fail repeatedly.
 bool Copier::IsLastInReach(const ReplicaCopy& copy, const pb::ChunkRecord& record) const {
   const auto is_such = [&](const auto& r) { return !r.digest() && r.lagging_version() == copy.record.version(); };
   return !IsCoded(record) && !servers_.RedundancyOf(record, damage_).readable() &&

@@ -1,4 +1,5 @@
-// ReplicaCopy: a new replica of a chunk, made by REPLICATE. What the repairer and the balancer share.
+// Makes a new replica of a chunk with a REPLICATE request. Used by repair, the balancer and copy-on-write, among
+// others.
 #pragma once
 
 #include <vector>
@@ -11,44 +12,47 @@ namespace shoal::meta {
 
 class Recovery;
 
-// What is copied, from where to where. A plain value.
+// Describes one copy of a chunk: its source, its target and its result.
 struct ReplicaCopy {
   ChunkId chunk;
   pb::ChunkRecord record;
-  ChunkId into{};  // not none: the copy is a replica of this other chunk. Only then may `record` be coded
+  ChunkId into{};  // If set, the copy becomes a replica of this other chunk. Only then may `record` be erasure-coded.
   uint32_t into_version = 0;
   uint32_t source_server = 0;
   InstanceId source;
-  std::vector<pb::ReplicaRecord> others;  // live ones: for blocks that the source has damaged
+  std::vector<pb::ReplicaRecord> others;  // other live replicas, which supply blocks that are damaged in the source
   uint32_t target = 0;
-  InstanceId instance;  // of the copy
+  InstanceId instance;  // the new replica's instance number
   uint64_t max_bytes_per_second = 0;
-  bool background = false;  // no client waits for it
-  bool rescues = false;     // the source can only be read, and a recovery will take the copy in
-  uint64_t bytes = 0;       // that were copied
-  bool behind = false;      // the copy lacks what was written meanwhile
+  bool background = false;  // no client is waiting for this copy
+  // The source is on a failed or full disk or an unusable server, so the copy must join the chunk through a recovery.
+  bool rescues = false;
+  uint64_t bytes = 0;   // result: the bytes copied
+  bool behind = false;  // result: the copy lacks writes made while it was being copied
 };
 
-// The steps of a copy. Namespace thread; owner: ChunkService.
+// Carries out the steps of copying a replica. Namespace thread; owner: ChunkService.
 class Copier : ChunkContext {
  public:
   Copier(const ChunkContext& context, Recovery& recovery, Builder& builder)
       : ChunkContext(context), recovery_(recovery), builder_(builder) {}
 
-  // Chooses among the replicas of `copy->record` that live, a good one if there is one; `preferred` (a server, or 0) if
-  // it is as good as the others. False: none lives.
+  // Chooses the copy's source among the live, up-to-date replicas of `copy->record`, preferring good ones, and among
+  // equals the server `preferred` (0: none). Returns false if there is no source.
   bool ChooseSource(uint32_t preferred, ReplicaCopy* copy);
-  // Has the copy made; it is in no record yet, and synced when this returns. Errors of the target, or kUnavailable.
+  // Has the target server make the copy. On success the copy is synced, but in no chunk record yet. Fails with the
+  // target's error, or with kUnavailable.
   Task<Status> MakeCopy(ReplicaCopy* copy);
-  // A copy that may have been made and is in no record: has it dropped. Nothing happens when it is in the record.
-  // If the members have failed since it was finished, it is retired instead, as one that may be outdated.
+  // Orders the deletion of a copy that may have been made, unless the chunk's record lists it. If the chunk's own
+  // replicas have become unreadable, a finished copy is kept instead, marked as possibly outdated.
   Task<Status> DiscardCopy(const ReplicaCopy* copy);
-  // Takes the copy in by a recovery: writers stop for a moment, it is levelled, and the version is raised with it.
-  // `surplus`: a replica that goes at the same instant if enough others are there; or none. `no_space`: so do those
-  // that are full. kNotReady: it could not be levelled.
+  // Adds the copy to its chunk through a recovery: writes pause, the copy catches up, and the version rises. The
+  // replica `surplus`, if set, is removed in the same step if enough others remain; with `no_space`, so are replicas on
+  // full disks. Fails with kNotReady if the copy could not be brought up to date.
   Task<Status> TakeInByRecovery(const ReplicaCopy* copy, InstanceId surplus, bool no_space = false);
 
-  // Between these two the copy is in no record, and an inventory must not take it for an unknown one.
+  // Begin and End bracket the time in which the copy is in no chunk record. Meanwhile, a comparison of its server's
+  // files with the records must not treat it as a stray file.
   void Begin(const ReplicaCopy& copy) { builder_.Begin(ServerId(copy.target), copy.instance); }
   void End(const ReplicaCopy& copy) { builder_.End(copy.instance); }
   bool IsInFlight(InstanceId instance) const { return builder_.IsInFlight(instance); }

@@ -78,9 +78,9 @@ class Roll {
     size_t reached = 0;
     for (size_t j = 0; j < members_.size(); ++j)
       reached += members_[j].answer != Answer::kFrozen || !ArePartitioned(i, j);
-    // If too few replicas have free disk space (`cramped`), prefer as the source the replica on a full disk with the
-    // fewest writes. With another source, that replica would have to copy writes for which it has no space, and might
-    // be lost.
+    // If too few replicas have free disk space (`cramped`), break a tie for the source in favour of the replica on a
+    // full disk with the fewest writes. With another source, that replica would have to copy writes for which it has no
+    // space, and might be lost.
     const bool frugal = cramped && m.full && m.known;
     // Several replicas that may be old copies (`suspect`) can have equal content and all be outdated. So for them, the
     // number of applied writes ranks above the number of replicas with equal content.
@@ -130,7 +130,8 @@ class Roll {
   }
   static bool HasMissedFence(const MemberFacts& m) { return m.lagging && m.fenced && !m.verified; }
 
-  // Returns whether a live server's replica is missing or unreadable, and sets call_.awaited to that replica.
+  // Returns whether a live server's replica is missing or unreadable, and sets call_.awaited to that replica. If the
+  // operator accepts old data, only replicas on servers with a failed disk count.
   bool AwaitDisk() {
     for (size_t i = 0; i < members_.size(); ++i) {
       // If a replica's data directory has vanished, its server reports it as failed and as possibly an old copy, though

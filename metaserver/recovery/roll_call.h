@@ -42,7 +42,7 @@ struct MemberFacts {
   // false if `verified` is set.
   bool exists = true;
   bool suspect = false;
-  // Some blocks fail their checksums, and may be either half-written or corrupt. If set, `suspect` is false.
+  // Some blocks fail their checksums, and may be either half-written or corrupt. That alone does not set `suspect`.
   bool torn = false;
   bool in_doubt = false;
   bool rebooted = false;
@@ -59,7 +59,7 @@ struct MemberFacts {
 struct RollCall {
   enum class Verdict {
     kRaise,      // proceed: the remaining replicas get a new version, and the content of replica `source`
-    kPlaceAnew,  // no write was ever acknowledged, so choose servers for new, empty replicas
+    kPlaceAnew,  // no write was committed and no answering server has data, so place new, empty replicas
     // With the verdicts below, the recovery cannot proceed now:
     kStuck,      // wait until the server of replica `awaited` answers or is declared dead
     kNoReplica,  // no replica is reachable

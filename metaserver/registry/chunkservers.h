@@ -42,30 +42,32 @@ class Chunkservers {
 
   bool IsLive(uint32_t server) const { return registry_.IsLive(ServerId(server), BootNow()); }
   bool IsDead(uint32_t server) const { return registry_.State(ServerId(server), BootNow()) == ServerState::kDead; }
-  // Returns whether the server is impaired: running, but too slow or unreachable to be of use (impairment.h). Such a
-  // server is normally suspended, and stays in service only while the cluster can't do without it.
+  // Returns whether the server is impaired: running, but of no use, as when it is too slow, unreachable or keeps
+  // crashing (impairment.h). Such a server is normally suspended, and stays in service only while the cluster can't do
+  // without it.
   bool IsImpaired(uint32_t server) const;
-  // Returns whether the server is fully healthy: it is live, neither too slow nor unreachable, no disk hangs, and
-  // others have reached it since it last registered.
+  // Returns whether the server is fully healthy: it is live, not impaired (such as slow or unreachable), no disk hangs,
+  // and since it last registered, it has reported its replicas and others have reached it.
   bool IsDependable(uint32_t server) const;
-  // Lets the servers that store this chunk serve again for a while, if they were suspended for being slow or
-  // unreachable, or for a hung disk. Call it when somebody waits for the chunk and the live servers can't supply it.
+  // Lets the suspended servers that store this chunk serve again for a while; one with a hung disk only if another
+  // server is down too (ShallSuspend). Call it when somebody waits for the chunk and the live servers can't supply it.
   void NeedHolders(const pb::ChunkRecord& record);
   // Lets all servers that were suspended only for being slow serve again for a while. Call it when some chunks are
   // unavailable.
   void NeedSlowServers();
   // Returns whether the caller should start a recovery to exclude the chunk's replica on an impaired (slow or
-  // unreachable) server before the chunk is written. Returns true only once per chunk. If excluding it would leave too
-  // few replicas for a write, a recovery would keep it as long as its server is live. In that case this also suspends
-  // the server briefly, unless it is merely slow.
+  // unreachable) server before the chunk is written. Normally returns true only once per chunk while servers stay
+  // impaired. If the chunk has a replica elsewhere, this also has the server suspended briefly in two cases: its disk
+  // is stalled, or it is worse than slow and a recovery would keep it because too few others are left for a write.
   bool ClaimImpairedChain(ChunkId chunk, const pb::ChunkRecord& record);
   // Waits until network probes have shown each live server to be either reachable or impaired (too slow or
-  // unreachable), for at most a few seconds.
+  // unreachable), for at most eight seconds.
   Task<void> AwaitProbes();
-  // Adds to `addresses` the addresses of the servers that are suspended for being too slow or unreachable, or for a
-  // hung disk.
+  // Adds to `addresses` the addresses of the connected servers that are suspended, as for being too slow or
+  // unreachable, or for a hung disk.
   void FillLeftOut(google::protobuf::RepeatedPtrField<std::string>* addresses) const;
-  // Returns true if some server may be suspended, too slow or unreachable. ProbeWatch keeps this current.
+  // Returns true if some server may be suspended or impaired (such as too slow or unreachable). ProbeWatch keeps this
+  // current.
   bool any_impaired() const { return any_impaired_; }
   void SetAnyImpaired(bool any);
   // Returns whether an operator has put the server in maintenance, during which its absence doesn't cause its chunks to
@@ -91,7 +93,7 @@ class Chunkservers {
   // Returns the server's name for use in messages, or its number if it has no name.
   std::string NameOf(uint32_t server) const;
   // Chooses up to `count` servers for new replicas of a chunk that already has replicas on `existing` (see
-  // PlaceReplicas). Prefers servers of `storage_class`, unless that is empty. Examines only a few servers as long as
+  // Placer::Replicas). Prefers servers of `storage_class`, unless that is empty. Examines only a few servers as long as
   // suitable ones are common.
   std::vector<ServerId> Place(const std::vector<ServerId>& existing, size_t count, std::string_view storage_class = {},
                               const ServerFilter& allowed = {}) {
@@ -130,7 +132,7 @@ class Chunkservers {
   bool StartingUp() const;
 
   // Fills `out` with the chunk's version and the locations of its replicas or parts, as sent to clients and
-  // chunkservers.
+  // chunkservers. Leaves out replicas that missed a recovery.
   void FillExtent(ChunkId chunk, uint64_t index, const pb::ChunkRecord& record, uint64_t lease, pb::Extent* out) const;
 
   // Calls `method` on a chunkserver and returns the parsed response. Fails with kUnavailable if the server is not

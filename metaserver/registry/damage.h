@@ -35,10 +35,11 @@ enum class Undecodable : uint8_t {
   kHopeless,  // the rebuild fails even when allowed to skip the blocks that it can't reconstruct
 };
 
-// The known bad replicas and lost blocks. It only stores them: BadReplicas, Recovery and PartRepairer add entries and
-// act on them. Kept in memory, so after a restart they have to be found again. Namespace thread; owner: ChunkService.
+// The known bad replicas and lost blocks. It only stores them: BadReplicas, Recovery, Converter and PartRepairer add
+// the entries. Kept in memory, so after a restart they are found again, or reloaded from the chunk records. Namespace
+// thread; owner: ChunkService.
 struct KnownDamage {
-  // Unusable or corrupt replicas and parts; each stays here while a chunk record lists it.
+  // Unusable or corrupt replicas and parts that have not been repaired or replaced yet.
   std::map<InstanceId, BadCopy> bad;
   std::map<ChunkId, LostBlocks> lost_blocks;   // blocks that are intact on no server
   std::map<ChunkId, Undecodable> undecodable;  // why the last rebuild of a part failed

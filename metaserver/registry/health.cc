@@ -139,7 +139,8 @@ bool ClusterHealth::MayAllBeOld(const pb::ChunkRecord& record) const {
   });
 }
 
-// Retired pieces that are current, and will be recalled when their servers return.
+// Counts the replicas and parts that have left the chunk's record but are still up to date, on absent servers. They can
+// rejoin the chunk when those servers return.
 uint32_t ClusterHealth::CountRecallable(const pb::ChunkRecord& record) const {
   return static_cast<uint32_t>(std::ranges::count_if(record.retired(), [this](const pb::ReplicaRecord& retired) {
     const Place* place = PlaceOf(retired);
@@ -158,7 +159,8 @@ pb::Safety ClusterHealth::JudgeParts(const pb::ChunkRecord& record, const Redund
   return most.in_rack > spare && !SpreadOf(record).unnamed ? pb::ONE_RACK : pb::SAFE;
 }
 
-// Reads depend on damaged parts. Unless none is to spare, only a rebuild can tell whether they complete each other.
+// Judges an erasure-coded chunk that can be read only with the help of damaged parts. If a rebuild has failed, its
+// error decides. Otherwise assume that the parts fill each other's gaps, unless there is no part to spare.
 pb::Safety ClusterHealth::JudgeDamagedParts(ChunkId chunk, const Redundancy& redundancy) const {
   if (const auto found = undecodable_.find(chunk); found != undecodable_.end())
     return found->second == Undecodable::kHopeless ? pb::LOST : pb::UNAVAILABLE;
@@ -171,7 +173,7 @@ pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) co
   const Redundancy redundancy = RedundancyOf(record);
   const uint32_t live = AsCopies(redundancy.good(), redundancy.needed());
   if (live == 0 && redundancy.readable() && IsCoded(record)) return JudgeDamagedParts(chunk, redundancy);
-  // What is damaged in places is being made whole by the others; no block is known to be good nowhere.
+  // Only damaged replicas are live. No block is known to be lost, so they can still repair each other.
   if (live == 0 && redundancy.readable()) return pb::SHORT_SERVER;
   if (live == 0)
     return redundancy.remaining() + CountRecallable(record) >= redundancy.needed() ? pb::UNAVAILABLE : pb::LOST;

@@ -18,8 +18,8 @@ constexpr Duration kHealedProbe = 250ms;
 constexpr Duration kLaggingProbe = 20ms;
 constexpr int kRoundTripsOfProbe = 4;
 constexpr size_t kFastBesideTwoSlow = 3;
-// Only about one in this many servers may be marked as impaired for a slow disk, because in a large cluster some disk
-// is always busy.
+// Only about one in this many servers of a storage class (but two in a small class) may be marked as impaired for a
+// slow disk, because in a large cluster some disk is always busy.
 constexpr size_t kServersPerBusyDisk = 10;
 
 constexpr Duration kFirstProbation = 5s, kLongestProbation = 5min, kRelapseWithin = 10min;
@@ -154,7 +154,7 @@ class ServerJudge {
       as_slow += other.disk_is_loaded || kSlowerDisk * other.disk_time > own.disk_time;
     }
     // Several slow disks suggest load rather than a fault, since a write keeps all its replicas' servers busy. So blame
-    // this server only if no other is as slow, or if just one is and at least three are fast.
+    // this server only if no other is loaded or nearly as slow, or if just one is and at least three are fast.
     const bool stands_out = as_slow == 0 ? others > 0 : as_slow == 1 && others > kFastBesideTwoSlow;
     return stands_out && left_out <= std::max<size_t>(others / kServersPerBusyDisk, 1);
   }

@@ -44,8 +44,8 @@ struct ServerFacts {
 // The result of JudgeServers for one chunkserver.
 struct ServerVerdict {
   Impairment impairment = Impairment::kNone;
-  // Whether most probes of this server succeed. If other chunkservers probe it, at least one of them must get through;
-  // success by the metaserver alone is then not enough.
+  // Whether most probes of this server succeed, not counting failed ones from impaired servers. If other chunkservers
+  // probe it, at least one of them must get through; success by the metaserver alone is then not enough.
   bool confirmed = false;
   bool needs_bulk = false;  // Whether the server's link may be slow, so that probes with much data should measure it.
 };

@@ -15,8 +15,8 @@
 namespace shoal::meta {
 
 // Tracks which chunkservers are unreachable from where, as reported by chunkservers and clients or found by the
-// metaserver. Two chunkservers are "apart" if one can't connect to the other; they are then never put in one write
-// chain. Namespace thread; owner: Chunkservers. Nothing here is durable.
+// metaserver. Two chunkservers are "partitioned" if one can't connect to the other; placement and recovery then avoid
+// putting both in one write chain. Namespace thread; owner: Chunkservers. Nothing here is durable.
 class Reach {
  public:
   struct Broken {

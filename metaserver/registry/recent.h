@@ -34,8 +34,8 @@ class Freshness {
   BootTime made_{0};
 };
 
-// A cache of values computed from the server registry. It is cleared when the registry changes, after one second, and
-// on every use if there are few servers. Namespace thread.
+// A cache of values computed from the server registry. It is cleared when the registry's changes() counter has moved,
+// after one second, and on every use if there are few servers. Namespace thread.
 template <typename Value, typename Key = std::monostate>
 class Recent {
  public:

@@ -41,7 +41,7 @@ void ServerRegistry::UseFileSystems(ServerEntry& entry, bool uses) {
   for (const uint64_t file_system : file_systems) {
     std::vector<ServerId>& users = users_[{entry.machine, file_system}];
     std::erase(users, entry.id);
-    if (users.size() == 1) {  // it had the file system to itself, or has now
+    if (users.size() == 1) {  // the one other user starts or stops sharing the file system
       ServerEntry& other = servers_.at(users.front());
       if (uses) {
         other.shared_file_systems.insert(file_system);
@@ -72,7 +72,7 @@ void ServerRegistry::SetDisks(ServerEntry& entry, std::vector<DiskState> disks) 
 void ServerRegistry::Put(ServerEntry entry) {
   const ServerId id = entry.id;
   if (ServerEntry* old = Find(id)) UseFileSystems(*old, false);
-  ServerEntry& put = servers_[id] = std::move(entry);  // in place: others keep pointers to it
+  ServerEntry& put = servers_[id] = std::move(entry);  // assigned in place: others keep pointers to the entry
   by_id_[id] = &put;
   by_uuid_[put.uuid] = id;
   UseFileSystems(put, true);
@@ -240,7 +240,7 @@ void ServerRegistry::Remove(ServerId id, const std::string& uuid) {
   Changed(id);
 }
 
-// They are given up together.
+// The servers that have not registered yet time out at nearly the same moment, so check only the last one.
 bool ServerRegistry::AwaitsSome(BootTime now) const {
   return !unregistered_.empty() && now < DeadAt(servers_.at(*unregistered_.rbegin()));
 }
@@ -287,7 +287,8 @@ std::vector<PlacementCandidate> ServerRegistry::Candidates(BootTime now, std::st
 }
 
 PartSites ServerRegistry::Sites(BootTime now, int64_t wall_ns, Duration patience) const {
-  // A server that got new disks joins as a new one. Of those with one name, the live one counts, or else the newest.
+  // A server that got new disks rejoins under a new id. For each name, find the server that now bears it: a live one,
+  // or else the newest.
   std::unordered_map<std::string_view, ServerId> by_name;
   for (const auto& [id, e] : servers_) {
     ServerId& bearer = by_name.try_emplace(e.name, id).first->second;
@@ -325,7 +326,7 @@ std::vector<SpaceShare> ServerRegistry::Shares(bool total, BootTime now) const {
       used_in_pool[out.back().pool] += shared.directories.used;
     }
   }
-  // What there is in all is what Shoal has stored and what it can still store: others' files do not count.
+  // A shared file system's total is its free room plus what Shoal has stored there. Other programs' files don't count.
   for (SpaceShare& share : out) {
     if (total && share.pool_bytes) share.pool_bytes += used_in_pool[share.pool];
   }

@@ -1,4 +1,4 @@
-// The chunkservers as the metaserver sees them now: who is connected, whose lease runs, who is dead.
+// The metaserver's current view of the chunkservers: which are connected, hold a lease or are dead.
 #pragma once
 
 #include <algorithm>
@@ -21,174 +21,200 @@
 
 namespace shoal {
 
-// What operators have said of a server, or done to it, as recorded in the store. A plain value.
+// The operator's settings for a server, and the time of its last disk change, as recorded in the database.
 struct ServerMarks {
-  bool draining = false;                 // it is being emptied, and gets nothing new
-  std::set<std::string> draining_disks;  // the same for some of its data directories
-  int64_t maintenance_ns = 0;            // until then (wall clock) nothing is copied because it is away
-  std::string rack;                      // counts instead of the rack that its configuration names
-  std::string storage_class;             // likewise
-  int64_t disks_changed_ns = 0;          // as in ServerRecord
+  bool draining = false;                 // the server is being emptied, and gets no new replicas
+  std::set<std::string> draining_disks;  // paths of the data directories that are being emptied
+  // Until this wall-clock time, the server's absence does not cause its chunks to be copied elsewhere.
+  int64_t maintenance_ns = 0;
+  std::string rack;           // if not empty, overrides the rack in the server's configuration
+  std::string storage_class;  // if not empty, overrides the class in the server's configuration
+  // When the server last came back without a data directory, or with an older copy of one.
+  int64_t disks_changed_ns = 0;
 };
 
-// What the registry knows of one server. Lives in the registry, on the namespace thread.
+// The state of one chunkserver. Owned by the registry; namespace thread only.
 struct ServerEntry {
-  // As recorded in the store.
+  // Fields recorded in the database.
   ServerId id;
   std::string uuid, name, address, host, rack;
-  std::string storage_class;  // empty: none
+  std::string storage_class;  // empty if the server has no class
   ServerMarks marks;
-  int64_t joined_ns = 0, registered_ns = 0;  // wall clock: its first registration, and its last
-  // As it said of itself last.
+  int64_t joined_ns = 0, registered_ns = 0;  // wall-clock times of the first and the latest registration
+  // Fields from the server's latest registration or heartbeat.
   std::string version;
-  std::string machine;         // servers on one machine may share file systems
-  std::string domain;          // what must not fail at once with it: its machine, or `host` as an operator has set it
-  bool loopback = false;       // its address is good on its own machine only
-  bool copies_shared = false;  // as in RegisterRequest
-  bool takes_batches = false;  // likewise
-  bool tells_reserve = false;  // its disk reports have fs_reserved_bytes
-  bool knows_parts = false;    // likewise, and recorded: shapes must not change while it is away
+  std::string machine;         // the machine's id; servers on one machine may share file systems
+  std::string domain;          // the failure domain: the machine, or `host` if an operator has set that
+  bool loopback = false;       // the server's address is reachable only from its own machine
+  bool copies_shared = false;  // the server can copy a replica into a different chunk
+  bool takes_batches = false;  // the server accepts several requests in one ORDERS message
+  bool tells_reserve = false;  // the server's disk reports include fs_reserved_bytes
+  // The server supports erasure-coded parts. Also stored in the database, so that the choice of k+m does not change
+  // while the server is absent.
+  bool knows_parts = false;
   uint64_t start_id = 0;
-  int64_t restarted_ns = 0;  // wall clock: it came as another process than before; 0: not as far as is known
+  int64_t restarted_ns = 0;  // wall-clock time at which it last registered as a new process; 0: never seen
   std::vector<DiskState> disks;
   uint32_t load = 0;
-  uint64_t unsynced_bytes = 0;  // acknowledged and not yet on its disks
-  // What clients asked of it since its start: reads and writes, and how long they waited for the answers in all.
+  uint64_t unsynced_bytes = 0;  // bytes of writes acknowledged but not yet synced to disk
+  // The number of client reads and writes since the server started, and the total time that they waited for answers.
   uint64_t client_calls = 0, client_wait_ns = 0;
-  std::vector<std::pair<ChunkId, InstanceId>> leaving;  // replicas that should lie on another of its disks
-  // What follows from its disks and marks. The registry keeps it current.
-  std::set<uint64_t> shared_file_systems;  // other servers of its machine have directories there
+  std::vector<std::pair<ChunkId, InstanceId>> leaving;  // replicas that should move to another disk of this server
+  // Fields derived from the server's disks and drain settings. The registry keeps them current.
+  std::set<uint64_t> shared_file_systems;  // file systems that other servers on the machine use too
   DiskSums sums;
-  // What follows from its connection and heartbeats.
+  // Fields derived from the server's connection and heartbeats.
   std::shared_ptr<Connection> connection;  // null when there is none
-  bool registered_here = false;            // since this metaserver started
+  bool registered_here = false;            // the server has registered since this metaserver started
   BootTime last_heartbeat{0};
-  uint64_t heartbeats = 0;    // since it registered, or its marks changed
-  BootTime lease_end{0};      // it may serve until then
-  bool ended = false;         // its process is known to be gone
-  bool held = false;          // it gets no lease yet: it may still have replicas that were left out while it was away
-  bool suspended = false;     // it gets no lease, as it is impaired or a disk hangs
-  BootTime dead_since{0};     // 0: not dead
-  BootTime failed_since{0};   // all its directories have; 0: some work
-  bool gone_handled = false;  // its chunks are being copied elsewhere
-  bool drained_dead = false;  // an operator began its drain while it was dead, so it gets no grace period
+  uint64_t heartbeats = 0;  // heartbeats since registration or the last change of the operator's settings
+  BootTime lease_end{0};    // the server may serve until this time
+  bool ended = false;       // the server's process is known to have exited
+  // The server gets no lease (permission to serve) yet, because it may have outdated replicas, or the metadata was just
+  // restored.
+  bool held = false;
+  // The server's lease is not renewed, because others can't use the server or one of its disks hangs.
+  bool suspended = false;
+  BootTime dead_since{0};     // when the server died; 0 if it is not known to be dead
+  BootTime failed_since{0};   // since when all its data directories have been failed; 0 if some work
+  bool gone_handled = false;  // the server was given up, and its chunks are being copied elsewhere
+  bool drained_dead = false;  // a drain began while the server was dead, so copying starts at once
   bool want_inventory = true;
-  bool inventory_open = false;  // begun and not yet ended: asked for again until it is
-  uint64_t promised = 0;        // bytes placed there since its last report (an estimate)
-  uint64_t latest = 0;          // see PlacementCandidate
-  BootTime frees_until{0};      // it has replicas that go when room is short (held_drops.h), or has just dropped some
-  std::string twin_host;        // from which another process has come with a copy of its directories
-  BootTime twin_seen{0};        // when that last happened
-  // What follows from probes (ProbeWatch).
+  // A comparison of the server's replicas with the records has begun but not ended. Heartbeat replies ask for it until
+  // it ends.
+  bool inventory_open = false;
+  uint64_t promised = 0;  // estimated bytes of new replicas placed here since the last heartbeat
+  uint64_t latest = 0;    // rises with each new replica placed here; among equal servers the lowest wins
+  // Until this time the server may still gain free space: it has replicas whose deletion waits for a metadata backup
+  // (held_drops.h), or has just deleted some.
+  BootTime frees_until{0};
+  // The host from which a second process tried to register with a copy of this server's directories.
+  std::string twin_host;
+  BootTime twin_seen{0};  // when a process from `twin_host` last tried to register
+  // Fields about whether the server is too slow or unreachable (impaired). ProbeWatch tests that.
   Impairment impairment = Impairment::kNone;
-  BootTime probation_end{0};    // not 0: the impairment has passed, and counts until then
-  bool confirmed = true;        // since it returned it has reported its replicas, and others reach it
-  BootTime needed_until{0};     // some chunk can't be used without it
-  BootTime obstructs_until{0};  // another can't be written before it is suspended, which comes first
-  BootTime late_at{0};          // a transfer that involved it took long, or failed
+  BootTime probation_end{0};  // if not 0, the impairment has cleared, but still counts until this time
+  bool confirmed = true;      // since it registered, the server has reported its replicas and probes reach it
+  // Until this time some chunk can't be used without this server, so it should keep serving even if impaired.
+  BootTime needed_until{0};
+  // Until this time some chunk can't be written unless this server is suspended. Overrides `needed_until`.
+  BootTime obstructs_until{0};
+  BootTime late_at{0};  // when a transfer to or from this server was last slow or failed
 
   const std::string& Domain() const { return domain.empty() ? host : domain; }
   void Sum() { sums = SumDisks(disks, marks.draining_disks, shared_file_systems); }
   SpaceSum space() const { return sums.space; }
   SpaceSum kept_space() const { return sums.kept_space; }
-  bool IsEmptied() const;  // it is being drained, or all its directories that work are
+  bool IsEmptied() const;  // returns whether the server, or each of its working directories, is being drained
   bool HasFailedDisk() const { return std::ranges::any_of(disks, &DiskState::failed); }
   uint64_t best_disk() const { return sums.best_disk; }
   uint64_t replicas() const { return sums.replicas; }
-  uint64_t suspects() const { return sums.suspects; }  // of them: may be old copies; which ones is not known here
-  // `wanted_class`: what the chunk wants; empty: any.
+  uint64_t suspects() const { return sums.suspects; }  // how many of its replicas may be old copies
+  // Returns the server's facts for replica placement. `wanted_class` is the chunk's storage class; empty means any.
   PlacementCandidate AsCandidate(std::string_view wanted_class) const;
 };
 
-// A server that gets new disks joins as a new one, in place of the old. A shared name alone does not show that, as many
-// machines may come to be called localhost.
+// Returns whether two entries stand for one server before and after it got new disks, which gives it a new id. The
+// names must match, and either the addresses, or the hosts if the two never registered in overlapping periods. A name
+// alone is not enough, since many machines may be called localhost.
 bool IsSameSeat(const ServerEntry& one, const ServerEntry& other);
 
-// As in SpaceShare.
+// Returns a cluster-wide name for a file system that several servers share, for SpaceShare::pool.
 inline std::string PoolOf(const ServerEntry& entry, const FileSystemSum& shared) {
   return entry.machine + "#" + std::to_string(shared.file_system);
 }
 
-// A chunkserver reports its damaged replicas before its inventory, and the inventory shows the missing ones.
+// Returns whether the server's replicas have been compared with the records. Its bad replicas are then known: it
+// reports damaged ones before the comparison, which finds the missing ones.
 inline bool HasReported(const ServerEntry& entry) { return !entry.want_inventory && !entry.inventory_open; }
 
-// The set of all chunkservers, rebuilt after a restart from the store (as suspects) and their registrations. Lives on
-// the namespace thread; time is handed in. Owner: Chunkservers. Nothing here is durable.
+// The set of all chunkservers, in memory only. After a restart it is rebuilt from the database and from registrations.
+// Callers pass in the current time. Owner: Chunkservers; namespace thread.
 class ServerRegistry {
  public:
   explicit ServerRegistry(Duration lease = kServerLease, Duration margin = kServerLeaseMargin)
       : lease_(lease), margin_(margin) {}
   ServerRegistry(const ServerRegistry&) = delete;
-  // A server that the store knows, when the metaserver starts at `now`: it may still hold a lease from before.
+  // Adds a server from the database when the metaserver starts at `now`. Assumes that it still holds a full lease from
+  // the previous metaserver, so it does not count as dead yet.
   void AddKnown(ServerEntry entry, BootTime now);
-  // It registered on `connection`: live from now. Another start_id than before means that the process we knew is gone
-  // (returned as true: what it had not synced may be lost with its machine, what it had in work is over).
+  // Records that a server has registered on `connection`, and starts its lease. Returns true if its start_id has
+  // changed, that is, it has restarted: its unsynced writes may be lost, and its work in progress has ended.
   bool Register(ServerEntry entry, std::shared_ptr<Connection> connection, BootTime now);
-  // Follows Register if it gets no lease. Its absence goes on from where it was `before`, and so does its grace period.
+  // Call after Register if the server is refused a lease. Restores its lease end and time of death from `before`, so
+  // that registering does not restart the grace period before its chunks are copied elsewhere.
   void KeepSuspended(const ServerEntry& before, BootTime now);
-  // Somebody has come back after the start, so those that have not registered yet may be queued behind it.
+  // Extends the wait for the servers that have not registered since the metaserver's start. Call when another server or
+  // a client has reconnected, since they may be queued behind it.
   void AwaitLonger(BootTime now);
-  // A heartbeat that arrived at `now`. False: not registered on this connection, it has to register again.
+  // Renews the server's lease and stores its report. Returns false if it has not registered on this connection.
   bool Heartbeat(ServerId id, const Connection* connection, std::vector<DiskState> disks, uint32_t load, BootTime now);
-  // In place of Heartbeat: its lease is not renewed, so it dies as a silent server does. The next Heartbeat ends that.
+  // Handles a heartbeat without renewing the lease, so that the server dies as if it were silent. The next call of
+  // Heartbeat ends the suspension.
   void Suspend(ServerId id, std::vector<DiskState> disks, BootTime now);
-  // A suspended server says that it has stopped serving: the rest of its lease need not be awaited.
+  // Ends a suspended server's lease early. Call when the server confirms that it has stopped serving.
   void EndLease(ServerId id, BootTime now);
-  // Held: connected, but without a lease, until it is released on the connection that it has now.
+  // Hold keeps a connected server from getting a lease. Release ends that, unless `connection` is no longer the
+  // server's current one.
   void Hold(ServerId id);
   void Release(ServerId id, const Connection* connection);
-  // Its connection ended. Ignored when it has a newer one. `clean`: because its process did.
+  // Records that `connection` has ended, unless the server has a newer one. `clean` means that its process has exited,
+  // so it counts as dead at once.
   void Disconnected(ServerId id, const Connection* connection, bool clean, BootTime now);
-  // Its marks, rack or class were changed in its entry.
+  // Updates derived state. Call after changing the entry's drain or maintenance settings, rack or class.
   void Relabelled(ServerEntry& entry);
 
   ServerEntry* Find(ServerId id);
   const ServerEntry* Find(ServerId id) const;
   const ServerEntry* FindByUuid(const std::string& uuid) const;
-  // By name, or by number. Null: there is none. A server that got new disks is a new one, with the name of a dead one:
-  // that is found by its number only.
+  // Returns the server with that name or number, or null. A server that got new disks shares its name with its dead
+  // predecessor; the name then finds the one that is not dead, or else the newest.
   ServerEntry* FindNamed(const std::string& name, BootTime now);
-  // Dead ones too, but not those that another has replaced (IsSameSeat); looks no further than `enough`.
+  // Counts the servers, dead ones included, but stops at `enough`. A server and its successor with new disks count
+  // once.
   size_t CountSeats(size_t enough) const;
-  // It is none of the cluster any more, and may not come back.
+  // Removes the server from the cluster, and remembers its uuid so that it can't register again.
   void Remove(ServerId id, const std::string& uuid);
   const std::map<std::string, ServerId>& removed() const { return removed_; }  // by uuid
   ServerState State(const ServerEntry& entry, BootTime now) const;
-  ServerState State(ServerId id, BootTime now) const;  // an unknown one is dead
+  ServerState State(ServerId id, BootTime now) const;  // an unknown id counts as dead
   bool IsLive(ServerId id, BootTime now) const { return State(id, now) == ServerState::kLive; }
-  // When a suspect will be dead at the latest.
+  // Returns when the server will count as dead, unless its lease is renewed first.
   BootTime DeadAt(const ServerEntry& entry) const;
 
-  // Notes deaths by lapsed leases; true if any server died since the last call.
+  // Records the deaths of servers whose leases have expired. Returns true if it found any.
   bool Tick(BootTime now);
-  // How long ago a dead server died, 0 for others.
+  // Returns how long the server has been dead, or 0 if it is not recorded as dead.
   Duration DeadFor(const ServerEntry& entry, BootTime now) const;
 
-  // Live, and neither drained nor impaired.
+  // Returns whether the server may get new replicas: it is live, not being drained, and not too slow or unreachable.
   bool TakesNew(const ServerEntry& entry, BootTime now) const;
   std::vector<PlacementCandidate> Candidates(BootTime now, std::string_view storage_class = {}) const;
-  // `wall_ns`: the wall clock. A server counts for `patience` after it or its last disk died, and in maintenance.
+  // Returns each server's location, for placing erasure-coded parts. A server still counts as usable for `patience`
+  // after it or its last disk has died, and during maintenance. `wall_ns` is the wall-clock time.
   PartSites Sites(BootTime now, int64_t wall_ns, Duration patience) const;
-  // A new replica will be there.
+  // Reserves `bytes` for a new replica on the server until its next heartbeat, and moves it back in the round-robin
+  // order.
   void Promise(ServerId id, uint64_t bytes);
-  // The space of all live servers: what is free, or with `total` what there is. One share for all that a server has to
-  // itself, and one for each file system that it shares.
+  // Returns the live servers' room for new replicas; with `total`, plus what they already store. Each server has one
+  // share for its own file systems, and one for each file system that it shares with other servers.
   std::vector<SpaceShare> Shares(bool total, BootTime now) const;
-  // The same as plain sums; a file system that servers share counts once.
+  // Returns the total space of the live servers. A file system that several of them share counts once.
   SpaceSum Space(BootTime now) const;
   std::vector<const ServerEntry*> Live(BootTime now) const;
   size_t live_count(BootTime now) const;
-  // Every known server has registered since this metaserver started.
+  // Returns whether every known server has registered since this metaserver started.
   bool all_registered() const { return unregistered_.empty(); }
-  // Some have not, and do not count as dead yet.
+  // Returns whether some known servers have not registered since this metaserver started, and don't count as dead yet.
   bool AwaitsSome(BootTime now) const;
-  // Rises when a server joins or leaves, or changes its state, labels or set of disks; not with free space, nor when
-  // a lease runs out.
+  // Returns a counter that rises when a server joins or leaves, or its state, labels or set of disks changes. It
+  // ignores free space, and an expired lease shows only when Tick records the death.
   uint64_t changes() const { return changes_; }
   const std::map<ServerId, ServerEntry>& all() const { return servers_; }
   std::map<ServerId, ServerEntry>& all() { return servers_; }
 
-  // Called after each change of a server's state, on the namespace thread.
+  // Sets a callback that runs on the namespace thread when a server registers, disconnects, dies, is suspended or
+  // removed, or may serve again.
   void OnChange(std::function<void(ServerId)> callback) { on_change_ = std::move(callback); }
 
  private:
@@ -196,20 +222,21 @@ class ServerRegistry {
     ++changes_;
     if (on_change_) on_change_(id);
   }
-  // In place of the entry with its id, if there is one.
+  // Inserts the entry, replacing any with the same id.
   void Put(ServerEntry entry);
   void SetDisks(ServerEntry& entry, std::vector<DiskState> disks);
-  // Enters the server among the users of its file systems, or takes it out.
+  // Adds the server to the users of its file systems, or removes it if `uses` is false.
   void UseFileSystems(ServerEntry& entry, bool uses);
 
   const Duration lease_, margin_;
   std::map<ServerId, ServerEntry> servers_;
-  std::unordered_map<ServerId, ServerEntry*> by_id_;  // the same: each request looks some up
+  std::unordered_map<ServerId, ServerEntry*> by_id_;  // a hash index of `servers_`, since lookups are frequent
   std::map<std::string, ServerId> by_uuid_, removed_;
   std::set<ServerId> unregistered_;
-  std::map<std::pair<std::string, uint64_t>, std::vector<ServerId>> users_;  // by machine and file system
+  // The servers that use each file system, keyed by machine and file system id.
+  std::map<std::pair<std::string, uint64_t>, std::vector<ServerId>> users_;
   uint64_t changes_ = 0;
-  uint64_t promises_ = 0;  // so far
+  uint64_t promises_ = 0;  // the number of new replicas placed so far
   std::function<void(ServerId)> on_change_;
 };
 

@@ -56,8 +56,8 @@ std::vector<ServerId> PlaceNeeded(Chunkservers& chunkservers, const std::vector<
 // full.
 Error WhyNoRoom(const Chunkservers& chunkservers, size_t found, uint32_t min_copies);
 
-// Returns whether less than an eighth of the server's total disk space is free. Replicas that are kept only for
-// metadata backups are then deleted. Returns false if `entry` is null.
+// Returns whether less than an eighth of the space on the server's working disks is free. Replicas that are kept only
+// for metadata backups are then deleted. Returns false if `entry` is null, or the server can't open files.
 bool IsShortOfRoom(const ServerEntry* entry);
 // Returns whether one of the server's disks has less than 4 GiB free and also less than an eighth of its capacity.
 // Deletions and new copies may then be waiting for space. Returns false if `entry` is null.

@@ -12,7 +12,7 @@ bool ServerPicker::Takes(const ServerEntry& entry, BootTime now) const {
 }
 
 // Returns whether the two servers can't connect to each other. Ignores the links of an impaired server (running, but
-// unusable for others): nobody reaches it, and the new copy is meant to replace its replica.
+// unusable for others): perhaps nobody reaches it, and the new copy is meant to replace its replica.
 bool ServerPicker::ArePartitioned(ServerId a, ServerId b) const {
   auto is_impaired = [this](ServerId server) {
     const ServerEntry* entry = registry_.Find(server);

@@ -9,8 +9,9 @@
 namespace shoal::meta {
 
 namespace {
-constexpr uint64_t kGathered = 128 << 20;  // upper bound on the written bytes that one client buffers
-// Upper bound on the bytes that a chunkserver receives before clients learn that it is nearly full.
+// The most written bytes that one client is assumed to buffer. Its option write_memory defaults to half of this.
+constexpr uint64_t kGathered = 128 << 20;
+// The most bytes that a chunkserver is assumed to receive before clients learn that it is nearly full.
 constexpr uint64_t kUnheard = 2ull << 30;
 }  // namespace
 

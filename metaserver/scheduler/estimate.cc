@@ -13,7 +13,7 @@ namespace {
 constexpr double kBytesForChunk = 128 << 10;
 constexpr double kFirstSeconds = 2;
 constexpr double kLeastMemory = 10, kMostMemory = 3600;
-constexpr double kRepairsPerSecond = 10'000;  // the most chunk repairs that one metaserver can commit
+constexpr double kRepairsPerSecond = 10'000;  // the most chunk repairs that a metaserver is assumed to commit
 constexpr uint32_t kMinutesOfDay = 24 * 60;
 constexpr double kRepairMemory = 30;
 constexpr Duration kRepairEndsAfter = 3s;

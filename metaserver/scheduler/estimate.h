@@ -67,8 +67,8 @@ double StretchToHours(double seconds, uint32_t now, uint32_t begin, uint32_t end
 class RepairProgress {
  public:
   using Time = std::chrono::steady_clock::time_point;
-  // Updates the speeds; call it often. `made`: the copies made since the process started. `working`: copies are being
-  // made, or can start at once.
+  // Updates the speeds; call it often. `made`: the copies made since the process started. `working`: repairs are
+  // running or queued.
   void Tick(Time now, const Amount& made, bool working);
   // Fills `out` with the progress and the time left. `missing`: copies to make for which a source is available.
   // `waiting`: chunks that have no source.

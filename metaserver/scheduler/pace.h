@@ -1,4 +1,4 @@
-// Pace: how fast transfers may go, so that clients do not notice. Pure: time is handed in.
+// Paces background transfers so that clients do not notice them. Reads no clock: callers pass in the time.
 #pragma once
 
 #include <cstddef>
@@ -8,41 +8,44 @@
 
 namespace shoal {
 
-// What clients have waited for, added up since the start of a server. A plain value.
+// The client requests that a server has answered since it started.
 struct ClientWork {
   uint64_t calls = 0;
-  uint64_t ns = 0;  // from their arrival to their answer, of all together
-  Duration at{};    // when this was so, by any clock; 0: a second after the last
+  uint64_t ns = 0;  // the total time from arrival to answer, over all calls
+  Duration at{};    // when these totals were read, on any monotonic clock; 0: assume a second has passed
 };
 
-// What the clients of one server leave to transfers. Belongs to whoever looks, once a second.
+// Estimates, from client latencies, how much of one server background transfers may use. The owner calls Look about
+// once a second.
 class Share {
  public:
   static constexpr double kLeast = 1.0 / 16;
-  // Transfers have so much of the time of a busy server. Its clients keep the rest, whatever the hardware.
+  // The fraction of a busy server's time that transfers get. Its clients keep the rest, whatever the hardware.
   static constexpr double kWhileBusy = 0.2;
 
-  // `moving`: transfers went on since the last look. What clients wait without them is what counts as calm.
+  // Updates the estimate from the server's latest totals. `moving` says whether transfers have run since the last call;
+  // the latency without transfers is the baseline.
   void Look(const ClientWork& work, bool moving, size_t disks = 1);
-  // Of a rate that a user has set: half with each look that finds clients waiting much longer than in calm times, as
-  // the one before did, then a fifth more with each that does not.
+  // Returns the fraction of a user-set rate that transfers may use. From the second Look in a row that finds client
+  // latency far above its baseline, each halves this, down to kLeast. Any Look that finds normal latency adds 0.2, up
+  // to 1.
   double value() const { return value_; }
-  // Of the server's time, where no rate is set. It falls to kWhileBusy as clients keep the disks busy, or lose more
-  // than 0.3 of their calm speed, and is never above `value`.
+  // Returns the fraction of the server's time that transfers may use if no rate is set. It falls toward kWhileBusy as
+  // clients keep the disks busy, or lose more than 30% of their speed to transfers. Never above value().
   double spare() const { return spare_ < value_ ? spare_ : value_; }
-  // Between the last two looks.
+  // Returns the rate of client requests between the last two calls of Look.
   double calls_per_second() const { return calls_per_second_; }
 
  private:
   ClientWork last_;
   bool started_ = false;
-  bool slow_ = false;    // at the last look
-  double calm_ = 0.005;  // seconds that a call takes when nothing moves
+  bool slow_ = false;    // the last Look found client latency far above the baseline
+  double calm_ = 0.005;  // baseline latency in seconds: the average of a call while no transfers run
   double value_ = 1, spare_ = 1;
   double calls_per_second_ = 0;
 };
 
-// A budget of bytes that grows with time. One move may overdraw it; the next one waits until that is paid.
+// A token bucket of bytes. One transfer may overdraw it; the next then waits until the balance is back to zero.
 class Budget {
  public:
   using Time = std::chrono::steady_clock::time_point;
@@ -58,7 +61,8 @@ class Budget {
 // A duty cycle: transfers run at full speed for a share of the time, and leave the rest to clients.
 class Duty {
  public:
-  // `seconds` have passed, of which transfers may have `share` and have had `used`, both from 0 to 1.
+  // Accounts for `seconds` of elapsed time, of which transfers were allowed the fraction `share` and used the fraction
+  // `used`.
   void Pass(double seconds, double share, double used);
   bool open() const { return seconds_ >= 0; }
 

@@ -43,7 +43,8 @@ class RepairQueue {
   void EndPauses(SteadyTime until);
   void EndAllPauses();
 
-  // Returns how often a chunk was discarded because the queue was full. While that is not 0, List is incomplete.
+  // Returns how often a chunk was discarded because too many were queued or postponed, less what Refilled has
+  // subtracted. While that is not 0, List is incomplete.
   uint64_t left_out() const { return left_out_; }
   // Call after a scan of the metadata has re-added the chunks that the full queue had discarded. Subtracts `found`, the
   // value of left_out() before that scan, from left_out().

@@ -3,8 +3,8 @@
 //
 // 1. Nobody may have proposed a transfer of the chunk.
 //    - A repair is not proposed while the missing copies are on a server that is in maintenance, or has been away for
-//      less than the grace period (Repairer::GraceLeft). A damaged copy waits for the pause after its last failed
-//      repair.
+//      less than the grace period (Chunkservers::GraceLeft). A damaged copy waits for the pause after its last
+//      failed repair.
 //    - A move waits for a plan of the balancer that includes the chunk. It is dropped if the chunk lacks copies by
 //      then, or no longer fits the plan (Mover::IsObsolete).
 //    - A conversion waits for a sweep of the policies to reach the chunk. It is put off while the chunk is open for

@@ -71,8 +71,8 @@ struct TransferConditions {
 
 // Decides when transfers of chunks may start, by their priorities, budgets, rates and retry delays; scheduler.cc has
 // the rules. Callers propose a transfer with TryStart or Enqueue, carry it out themselves, and call Finish. They
-// propose a refused transfer again when another has finished, and at the next tick. The cost of a call does not grow
-// with the number of running or waiting transfers. Nothing here is durable. Namespace thread; owner: ChunkService.
+// propose a refused transfer again when another has finished, and at the next tick. Proposing a transfer does not
+// iterate over the running or waiting ones. Nothing here is durable. Namespace thread; owner: ChunkService.
 class TransferScheduler {
  public:
   // The assumed speed of a disk, in bytes per second, until one has been measured. An estimate, not a limit.
@@ -108,7 +108,8 @@ class TransferScheduler {
   // that block its whole kind.
   std::optional<TransferWait> WhyWait(const Transfer& transfer) const;
   std::optional<TransferWait> WhyTargetIsBusy(TransferKind kind, ServerId target) const;
-  // Describes for the operator which transfer of the chunk is running or why one waits. Empty if none was proposed.
+  // Describes for the operator which transfer of the chunk is running or why one waits. Empty if none runs, waits or
+  // was just refused.
   std::string Explain(ChunkId chunk) const;
   // Describes for the operator the transfers that are running on the server. Empty if there are none.
   std::string Explain(ServerId server) const;
@@ -245,7 +246,7 @@ class TransferScheduler {
   std::optional<uint64_t> copy_rate_;
   std::array<Kind, kTransferKinds> kinds_;
   std::unordered_map<ServerId, Server> servers_;
-  // The servers where transfers run or wait, or whose budgets are overdrawn. Tick visits only these.
+  // The servers where transfers run, have just run or wait, or whose budgets are overdrawn. Tick visits only these.
   std::set<ServerId> active_;
   std::map<uint64_t, Waiter> waiters_;  // keyed by arrival number
   std::set<uint64_t> expiring_;         // keys of the waiters that can time out

@@ -1,4 +1,5 @@
-// ChunkService: puts the parts of the chunks' side together behind ChunkHooks.
+// ChunkService: assembles the components that manage chunks, and offers them to the rest of the metaserver as
+// ChunkHooks.
 #include "metaserver/backup/cluster_backups.h"
 #include "metaserver/balance/balancer.h"
 #include "metaserver/chunks/chunk_settings.h"
@@ -52,8 +53,8 @@ namespace shoal::meta {
 
 namespace {
 
-// What keeps chunks safe and in their places. Each part uses only those above it, but for the Listener and
-// the scheduler's conditions.
+// The components that keep chunks safe and well placed. Each uses only those declared before it, except through the
+// Listener callbacks and the scheduler's conditions.
 struct ChunkParts final : ChunkRecords::Listener {
   ChunkParts(Parts& c, std::function<void()> tick)
       : scheduler([this, &c] { return Conditions(c); }),
@@ -165,7 +166,7 @@ struct ChunkParts final : ChunkRecords::Listener {
   ClusterBackups cluster_backups;
 };
 
-// What tells of the cluster and checks it. No part of ChunkParts knows of these.
+// The components that report on the cluster and check it. Nothing in ChunkParts depends on them.
 class Surveys {
  public:
   Surveys(Parts& c, ChunkParts& chunks)
@@ -267,7 +268,7 @@ class ChunkService final : public ChunkHooks {
 
   void Interrupt() override {
     parts_.background.Interrupt();
-    parts_.scheduler.EndWaits();  // there are no ticks while Stop waits for the tasks
+    parts_.scheduler.EndWaits();  // needed here because Tick does not run while Stop waits for the tasks
   }
   Task<void> Stop() override { return parts_.background.Stop(); }
 
@@ -322,13 +323,15 @@ class ChunkService final : public ChunkHooks {
 
  private:
   void Tick() {
-    if (parts_.background.stopping()) parts_.scheduler.EndWaits();  // before its tick starts any
+    // Cancel the waiting transfers before the scheduler's Tick below can start any of them.
+    if (parts_.background.stopping()) parts_.scheduler.EndWaits();
     parts_.watch.Tick();
     parts_.scheduler.Tick(std::chrono::steady_clock::now(), parts_.servers.registry().live_count(BootNow()));
     if (parts_.background.stopping()) return;
     parts_.load.Tick();
     parts_.drops.Tick(hand_in_.holding());
-    if (hand_in_.holding()) return;  // what was handed in may say that a chunk is being written
+    // Start no background work while clients replay lost changes, which may show that a chunk is being written.
+    if (hand_in_.holding()) return;
     parts_.overwriters.Tick();
     parts_.repairer.Tick();
     parts_.set_copies.Tick();

@@ -14,13 +14,15 @@
 namespace shoal::meta {
 namespace {
 
-// Left out of the transaction numbers at each start; more than a power cut can take.
+// Each start skips at least this many transaction numbers, more than a power cut can lose, so that none is used twice.
 constexpr uint64_t kTransactionStep = 1 << 24;
-// At the start of an epoch: more than others may have given of whom a member that was forced to go on has not heard.
+// The numbers skipped when a new epoch begins, as after `standby force`. The forced metaserver may not know how far the
+// others had got, so the gap is much larger.
 constexpr uint64_t kEpochStep = 1ull << 34;
 
-// With equal steps, an older copy would give the numbers that chunkservers know from the real metadata, and so pass for
-// it. Members tell an older copy by each other.
+// Returns a random number of transaction numbers to skip at a start. With a fixed step, an old copy of the metadata
+// would issue the same numbers that chunkservers know from the real one, and would go undetected. With standbys, the
+// metaservers detect an old copy by comparing with each other.
 uint64_t StepWithoutStandbys() { return kTransactionStep + std::random_device()() % kTransactionStep; }
 
 }  // namespace
@@ -57,7 +59,7 @@ Status Core::OpenDatabase() {
   return {};
 }
 
-// On the loop, where its sink may be at work already.
+// Creates the Commit. Must run on the event loop, because its sink may already be active there.
 void Core::MakeCommit() {
   const pb::CommitRecord& last = database_->last();
   const bool new_epoch =
@@ -91,13 +93,15 @@ Status Core::Start(const MakeChunks& make_chunks, Primacy* primacy) {
       Foundation{env_, dispatcher_, primacy, *database_, *journal_, *store_, *commit_, *admin_pool_}, make_chunks);
   if (Status started = RunOn(env_.loop, StartParts()); !started) {
     const std::string damage = database_->damage().found();
-    if (primacy || damage.empty()) return started;  // a member copies the metadata anew
+    // With standbys, damaged metadata is copied again from another metaserver.
+    if (primacy || damage.empty()) return started;
     const std::string advice = fmt::format("the metadata in {} is damaged ({}); {}", options.data_dir, damage,
                                            HowToRepair(options.data_dir + "/db"));
     return Fail(ErrorCode::kCorrupt, NameBackup(advice, *options.files.files, options.backup_dir));
   }
   parts_->backups.Start();
-  if (primacy) return {};  // a member watches its database in every role
+  // With standbys, the database is checked for damage elsewhere, whether this metaserver is primary or not.
+  if (primacy) return {};
   database_->damage().Listen([this](const std::string& what) {
     env_.loop.Post([this, what] {
       journal_->Note({.kind = EventKind::kMetadataDamaged, .text = "the metadata is damaged: " + what});
@@ -145,14 +149,16 @@ void Core::Stop() {
   store_->Stop();
   admin_pool_->Finish();
   journal_->Stop();
-  // What the pool's threads and the commit's have posted to the loop runs before the parts go; the parts are taken
-  // down there, where they live.
+  // Destroy the components on the event loop, which owns them. That also lets the callbacks that the pool and writer
+  // threads have posted run first.
   env_.loop.Sync([this] {
     parts_.reset();
     commit_.reset();
     writer_.reset();
   });
-  store_.reset();  // not on the loop: freeing a large cache would keep it from the other members for seconds
+  // Free the cache off the event loop. A large one takes seconds, in which the loop could not answer the other
+  // metaservers.
+  store_.reset();
   own_database_.reset();
 }
 

@@ -1,4 +1,4 @@
-// Core: all parts of a metaserver but the network.
+// Core: all components of a metaserver except the network.
 #pragma once
 
 #include <memory>
@@ -8,9 +8,9 @@
 
 namespace shoal::meta {
 
-// Opens the metadata and starts everything that works on it. Owner: MetaServer, or a test, which can run operations
-// with parts().driver without a network. `loop` must run; Start and Stop are called once each, from a plain thread.
-// What is given to the constructor outlives it.
+// Opens the metadata and starts the components that work on it. Tests can run operations through parts().driver without
+// a network. `loop` must be running, and the constructor's arguments must outlive this object. Call Start and Stop once
+// each, from outside the event loop.
 class Core {
  public:
   Core(EventLoop& loop, const MetaServerOptions& options, Metrics& metrics, RpcContext& rpc, Dispatcher& dispatcher);
@@ -18,12 +18,13 @@ class Core {
   Core(const Core&) = delete;
   Core& operator=(const Core&) = delete;
 
-  // See Database::Open for its errors. With a primacy it works on the database of that, and for its term.
+  // Opens the metadata and starts the components; see Database::Open for typical errors. With standbys, pass `primacy`:
+  // the Core then uses its database, and serves for that one term as primary.
   Status Start(const MakeChunks& make_chunks, Primacy* primacy = nullptr);
-  // Ends all work, writes and syncs everything.
+  // Ends all work, and writes and syncs the pending changes.
   void Stop();
 
-  // Between Start and Stop.
+  // Returns the components. Valid only between Start and Stop.
   Parts& parts() { return *parts_; }
 
  private:
@@ -35,7 +36,7 @@ class Core {
   const Environment env_;
   Dispatcher& dispatcher_;
   Primacy* primacy_ = nullptr;
-  std::unique_ptr<Database> own_database_;  // these two: without standbys
+  std::unique_ptr<Database> own_database_;  // this and `writer_` are set only without standbys
   std::unique_ptr<DbWriter> writer_;
   Database* database_ = nullptr;
   std::unique_ptr<Journal> journal_;

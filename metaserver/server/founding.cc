@@ -19,7 +19,8 @@ namespace {
 constexpr const char* kFoundingName = ".founding";
 constexpr std::array<std::string_view, 5> kStateWords = {"settled", "init", "adopt", "unconfirmed", "contested"};
 
-// Returns whether a metaserver creates an entry of this name in its data directory. See docs/internals/formats.md.
+// Returns whether `name` is one of the entries that a metaserver creates in its data directory, other than `lock` and
+// names that begin with a dot. See docs/internals/formats.md.
 bool IsOfMetaserver(const std::string& name) {
   static const std::regex kNames(
       R"(db(\.(check|restoring|other|before-restore-.+))?|standby|events(\.chunks)?(\.old)?|events\.history(\.new)?|)"

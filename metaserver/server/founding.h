@@ -30,7 +30,8 @@ Status SaveFounding(Files& files, const std::string& data, const Founding& found
 // Returns whether the .founding file in `data` was last written before the file at `path`.
 bool FoundingIsOlderThan(const std::string& data, const std::string& path);
 
-// Fails with kNotEmpty if `data` contains an entry that does not belong to a metaserver.
+// Fails with kNotEmpty if `data` contains an entry that does not belong to a metaserver. Ignores lost+found and names
+// that begin with a dot.
 Status ExpectNothingForeign(Files& files, const std::string& data);
 
 inline constexpr const char* kSetAsidePrefix = ".before-";

@@ -23,8 +23,8 @@
 namespace shoal::meta {
 namespace {
 
-// How long to listen for members of an existing cluster. Clients, chunkservers and standbys try to connect at least
-// three times a second.
+// How long to listen for members of an existing cluster. Clients, chunkservers and standbys usually try to connect more
+// than once a second.
 constexpr Duration kListenTime = 1s;
 
 bool IsRemainder(const std::string& name) {

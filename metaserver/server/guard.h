@@ -87,7 +87,7 @@ class Guard {
   // the operator asked for the join and there is no record of an earlier cluster (`mark_`).
   std::string joins_because_;
   bool told_ = false;        // whether the operator has set the `join` option
-  bool others_run_ = false;  // whether another metaserver answered at startup
+  bool others_run_ = false;  // whether another metaserver answered at a start with an empty data directory
 
   // The addresses of this cluster's metaservers, as another metaserver has listed them. Used by the watch thread only.
   std::vector<Address> fellows_;
@@ -106,12 +106,13 @@ class Guard {
   std::vector<std::weak_ptr<Connection>> member_connections_;
   SteadyTime note_stranger_at_{}, ask_member_at_{};
 
-  Mutex mutex_;  // Guards the fields below once Opened has been called. Never locked on the event loop.
+  // Guards the fields below, except directory_ and thread_, once Opened has returned. Never locked on the event loop.
+  Mutex mutex_;
   // The content of the mark file, which records the cluster served from this directory. Updated even if saving fails.
   std::optional<Mark> mark_;
   Founding founding_;
   std::optional<std::pair<uint64_t, uint64_t>> directory_;  // the data directory's device and inode numbers
-  // Whether this metadata was found to be outdated. The mark file (`mark_`) then says so, and is not updated any more.
+  // Whether this metadata was found to be outdated. The mark file then says so, and is not updated any more.
   bool superseded_ SHOAL_GUARDED_BY(mutex_) = false;
   bool stopping_ SHOAL_GUARDED_BY(mutex_) = false;
   CondVar wake_;

@@ -17,7 +17,9 @@ struct Mark {
   bool confirmed = false;            // false: the file system may have been created by accident
   std::vector<std::string> members;  // the addresses of all metaservers; empty without standbys
   std::vector<uint64_t> keys;        // ids of the cluster keys, from KeyIds
-  uint64_t txn = 0;                  // a transaction that the metadata had reached when this was saved; 0: unknown
+  // A transaction that the metadata had reached when this was saved. 0: unknown. UINT64_MAX: the metadata was found to
+  // be outdated.
+  uint64_t txn = 0;
   bool operator==(const Mark&) const = default;
 };
 

@@ -40,8 +40,8 @@ struct Parts;
 using MakeChunks = std::function<std::unique_ptr<ChunkHooks>(Parts&)>;
 std::unique_ptr<ChunkHooks> MakeChunkService(Parts& parts);
 
-// The dependencies that have their own threads or come from outside. Core creates them before the other components
-// (Parts), and stops them afterwards.
+// The dependencies that have their own threads or come from outside. They exist before Core creates the other
+// components (Parts), and are stopped after those.
 struct Foundation {
   const Environment& env;
   Dispatcher& dispatcher;
@@ -54,8 +54,8 @@ struct Foundation {
 };
 
 // All components of a serving metaserver, in the order in which they are created and started; they are stopped and
-// destroyed in reverse. Each depends only on those declared before it (parts.cc). Only this folder uses the whole
-// struct. Owner: Core.
+// destroyed in reverse. The exceptions are `backups` and `scrubber`, which Core starts last and stops first. Each
+// depends only on those declared before it (parts.cc). Only this folder uses the whole struct. Owner: Core.
 struct Parts : Foundation {
   Parts(const Foundation& foundation, const MakeChunks& make_chunks);
 

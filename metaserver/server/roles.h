@@ -23,8 +23,8 @@ class Node;
 
 // Starts and stops the Core (which serves requests) and the Node (which replicates the metadata). Without standbys
 // there is one Core from Start to Stop. With standbys there is a Node, and a new Core each time this metaserver becomes
-// primary. Both are started and stopped on a dedicated thread, one at a time, while the event loop keeps running.
-// Owner: MetaServer. The constructor's arguments must outlive it.
+// primary. After Start, both are started and stopped on a dedicated thread, one at a time, while the event loop keeps
+// running. Owner: MetaServer. The constructor's arguments must outlive it.
 class Roles {
  public:
   Roles(EventLoop& loop, const MetaServerOptions& options, Metrics& metrics, RpcContext& rpc, Front& front,
@@ -42,8 +42,8 @@ class Roles {
   // Stops everything. Requires that no more requests arrive.
   void Stop();
 
-  // Returns the serving components, or, if this metaserver is not serving, an error that names the primary. On the
-  // loop.
+  // Returns the serving components, or kNotReady if this metaserver is not serving. The error names the primary if this
+  // is a standby that knows it. On the loop.
   Result<Parts*> Serving() const;
   // Returns the health of a metaserver that is not serving. On the loop.
   Status StandbyHealth() const;
@@ -60,8 +60,8 @@ class Roles {
     Core core;
   };
 
-  // The methods below run on thread_. StartCore waits for the in-sync standbys. If they are down and etcd has no
-  // majority to remove them, it blocks until replication (the Node) is halted.
+  // The methods below run on thread_, except when Start calls them. StartCore waits for the in-sync standbys. If they
+  // are down and etcd has no majority to remove them, it blocks until replication (the Node) is halted.
   Status StartCore(Primacy* primacy);
   void StopCore();
   void StartMirror();
@@ -89,14 +89,14 @@ class Roles {
   std::function<void()> on_alone_;
   uint16_t port_ = 0;
 
-  // Used only on thread_.
+  // Changed only on thread_ or by Start, unless a field says otherwise.
   std::unique_ptr<Running> running_;
   // Copies the primary's event log while this metaserver is a standby. Never runs beside a Core, which writes the same
   // files.
   std::unique_ptr<Mirror> mirror_;
   uint64_t nodes_stopped_ = 0;
-  bool forced_ = false;           // `standby force` was run, and no event records that yet
-  std::optional<Event> unnoted_;  // an event for the next Core to log
+  bool forced_ = false;           // `standby force` was run, and no event records that yet; cleared on the loop
+  std::optional<Event> unnoted_;  // an event for the next Core to log; used on the event loop
 
   // The fields below are changed only on the event loop.
   std::unique_ptr<standby::Node> node_;

@@ -22,7 +22,7 @@ Task<Result<TxnId>> AskCore(const meta::Roles& roles, pb::Method method, std::st
 
 }  // namespace
 
-// In the order in which they are made; taken down by Stop.
+// The metaserver's components, in order of creation. MetaServer::Stop shuts them down.
 struct MetaServer::Impl {
   explicit Impl(MetaServerOptions o) : options(std::move(o)), loop("metaserver") {}
   MetaServerOptions options;
@@ -102,7 +102,8 @@ void MetaServer::Stop() {
   s.roles->Stop();
   s.loop.Stop();
   s.network.reset();
-  // Its etcd is no member any more either, and would end and be started again for ever.
+  // If this metaserver was removed from its group, so was its etcd. Cancel that etcd, which would otherwise exit and be
+  // restarted forever.
   if (WasRemoved()) (void)meta::standby::EtcdDirectory(s.options.etcd_dir).Cancel();
 }
 

@@ -10,9 +10,9 @@
 
 namespace shoal::meta {
 
-// Sends requests to clients, and repeats each, across reconnections too, until the client has carried it out or its
-// session is gone. Owner: AreaService; namespace thread. Errors: kTimeout, which names the client; kCancelled when the
-// metaserver stops.
+// Sends requests to clients. WriteOut repeats its request, across reconnections too, until the client has carried it
+// out or its session is gone. Owner: AreaService; namespace thread. Errors: kTimeout, which names the client;
+// kCancelled when the metaserver stops.
 class ClientCalls {
  public:
   // The result of one attempt to send a request.
@@ -33,13 +33,13 @@ class ClientCalls {
         leases_(leases),
         areas_(areas) {}
 
-  // Sends a request that makes the client flush its buffered changes, and waits for it. A client too old for the
-  // request is instead made to stop asynchronous operations and to give up the leases of its open files. `request` must
-  // outlive the call. `attempt`, if given, keeps the attempt that is under way at the deadline, so that the next call
-  // continues to wait for it.
+  // Sends a request that makes the client flush its buffered changes, and waits for it. A client with a read-only key
+  // is not asked. A client too old for the request is instead made to stop asynchronous operations and to give up the
+  // leases of its open files. `request` must outlive the call. `attempt`, if given, keeps the attempt that is under way
+  // at the deadline, so that the next call continues to wait for it.
   Task<Status> WriteOut(SessionId id, pb::Method method, const Message* request, SteadyTime deadline,
                         Outcome* attempt = nullptr);
-  // Sends the request once, without waiting for the answer.
+  // Sends the request once, without waiting for the answer. Does nothing if the client is disconnected or too old.
   void Notify(const Session& session, pb::Method method, const Message& request);
 
  private:

@@ -34,7 +34,8 @@ class ClientKeys final : public Component, CoreContext {
   // (namespace/key_root.h).
   void SetRootMaker(std::function<Status(View&, InodeId)> make) { make_root_ = std::move(make); }
 
-  // Fails with kAccessDenied if the key is unknown, revoked or expired. Otherwise updates the key's time of last use.
+  // Fails with kAccessDenied if the key is unknown, revoked or expired. Otherwise updates the key's time of last use. A
+  // key lent by a mount that uses the cluster's own key has no record, and passes.
   Status Check(const pb::ClientRights& rights);
   // Returns the keys that were used in the last 14 days and expire within the next 14, the earliest first.
   std::vector<pb::ClientRights> Expiring() const;

@@ -15,7 +15,7 @@ class Leases;
 class Sessions;
 
 // Answers the operator's requests to list clients and locks, and to evict a client. Long lists come in pages, which are
-// not consistent with each other in time. Errors: kNotFound (no such inode or session). Namespace thread; owner: Core.
+// not consistent with each other in time. An unknown inode or session gives kNotFound. Namespace thread; owner: Core.
 class ClientOps final : public Component, CoreContext {
  public:
   ClientOps(const CoreContext& context, Sessions& sessions, Leases& leases, LockOps& locks)

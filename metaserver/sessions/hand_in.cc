@@ -19,11 +19,14 @@
 namespace shoal::meta {
 namespace {
 
-// A request may wait for chunkservers: so long in all, then so long each.
+// A replayed request may have to wait for chunkservers. All requests together get kRedoTime; once that is used up, each
+// gets kShortRedoTime.
 constexpr Duration kRedoTime = 5s;
 constexpr Duration kShortRedoTime = 100ms;
 constexpr int kMaxGaps = 256;
-constexpr Duration kQuietStep = 50ms;  // one that takes more than twice as long was a stall
+// How often the wait for returning clients is checked. A longer gap counts as at most twice this, since it means that
+// this thread was stalled.
+constexpr Duration kQuietStep = 50ms;
 
 }  // namespace
 
@@ -36,7 +39,7 @@ HandIn::HandIn(const CoreContext& context, Sessions& sessions)
                                       "Requests lost in a power failure and repeated by clients")),
       failed_(env_.metrics.counter("shoal_metaserver_handed_in_failed_total",
                                    "Requests lost in a power failure that could not be repeated exactly")) {
-  if (primacy_) return;  // members tell an older copy by each other
+  if (primacy_) return;  // with standbys, metaservers detect an old copy by comparing with each other
   gaps_ = Gaps::Add(*env_.options.files.files, env_.options.data_dir,
                     fmt::format("{} {}", env_.rpc.cluster_uuid, uint32_t{env_.rpc.incarnation}),
                     commit_.recovered().value, commit_.first().value - 1);
@@ -67,7 +70,8 @@ void HandIn::Interrupt() {
   over_.WakeAll();
 }
 
-// No request overtakes those that were held.
+// Returns whether a request must wait for the replay of lost changes. New requests also wait while earlier ones are
+// still queued, so that they don't overtake them.
 bool HandIn::Holds(pb::Method method) const {
   return (holding() || (!held_.empty() && !releasing_)) && !HasTrait(method, kDuringHandIn);
 }
@@ -97,7 +101,7 @@ Status HandIn::CheckDurable(const std::string& who, uint64_t durable) const {
           earlier_end.value_or((durable < commit.first().value ? commit.recovered() : commit.submitted()).value)));
 }
 
-// ---- who comes back ----
+// ---- clients that reconnect ----
 
 void HandIn::Seen(uint64_t txn) {
   if (!Missing(txn)) return;
@@ -123,7 +127,8 @@ void HandIn::SessionResumed(Session& session, const pb::OpenSessionRequest& requ
                             pb::OpenSessionResponse& response) {
   if (phase_ == Phase::kStopped) return;
   if (session.hand_in_failed_txn > request.durable_txn()) {
-    // One side was restarted before the client heard of the failure. It asks again only after another replay.
+    // A replay has failed, and one side restarted before the client learned of that. A client asks for the result only
+    // after a replay, so request another one.
     if (session.hand_in_failed == 0) session.hand_in_error = "see 'shoal events --kind hand-in-failed'";
     session.hand_in_failed = std::max<uint64_t>(session.hand_in_failed, 1);
     response.set_hand_in_above(1);
@@ -170,11 +175,13 @@ Task<Result<TxnId>> HandIn::TakeLate(const pb::HandInRequest* request) {
     waiting_.erase(SessionId(request->session()));
     sessions_.CheckOrphans();
   }
-  // What the state has already rests on what was logged by now.
+  // A replayed request that was already applied yields no transaction. So delay the reply until everything submitted so
+  // far is logged.
   co_return std::max(last, commit_.submitted());
 }
 
-// For how much longer the client of a session that is not back may use what it has cached.
+// After a standby has taken over, returns how much longer a client that has not reconnected may still trust its caches.
+// Returns 0 in other cases.
 Duration HandIn::TrustLeft(SessionId id) const {
   const Session* session = took_over_ ? sessions_.Find(id) : nullptr;
   if (!session || session->resumed) return {};
@@ -191,7 +198,7 @@ void HandIn::Fill(pb::StandbyStatusResponse* status) const {
   }
 }
 
-// ---- executing ----
+// ---- replaying ----
 
 void HandIn::Check() {
   if (phase_ != Phase::kWaiting || checked_ == SteadyTime{}) return;
@@ -215,12 +222,13 @@ void HandIn::Check() {
   driver_.Spawn(ExecuteAll());
 }
 
-// For clients that come back only after the next start.
+// Stores the range of transaction numbers that may have been lost, for clients that reconnect only after the next
+// restart.
 Task<void> HandIn::RecordGap() {
   auto record = [this](View& view) -> Status {
     TRY(view.Get<pb::LifeRecord>(LifeKey()));
     auto& gaps = *view.Mutable<pb::LifeRecord>(LifeKey())->mutable_gaps();
-    if (gaps.size() >= kMaxGaps) {  // a gap that is too wide only causes false alarms
+    if (gaps.size() >= kMaxGaps) {  // merge the two oldest; too wide a range causes only false alarms
       gaps[1].set_above(gaps[0].above());
       gaps.erase(gaps.begin());
     }
@@ -253,7 +261,7 @@ Task<void> HandIn::ExecuteAll() {
     LogInfo("clients repeated {} changes: {} were missing and made again, {} of them not exactly", entries.size(),
             handed_in_.value(), failed_.value());
   }
-  // After the replays, whose answers must come out as they did the first time.
+  // Give up on absent clients only after the replay, whose answers must come out as they did the first time.
   if (phase_ == Phase::kExecuting) co_await sessions_.GiveUpAbsent();
   if (phase_ == Phase::kExecuting) Over();
 }
@@ -289,7 +297,7 @@ Task<TxnId> HandIn::ExecuteOne(SessionId session, const pb::HandedIn* done, Stea
 void HandIn::Over() {
   phase_ = Phase::kOver;
   file_system_.hand_in_above.reset();
-  leveldb::WriteBatch nothing;  // only says that the hand-in has ended
+  leveldb::WriteBatch nothing;  // an empty batch, whose commit record shows that the replay has ended
   applier_.Submit(&nothing);
   driver_.Spawn(ReleaseHeld());
   sessions_.CheckOrphans();

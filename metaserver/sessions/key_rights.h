@@ -16,12 +16,13 @@ void Squash(const pb::ClientRights& rights, pb::Caller* caller);
 // caller needs search permission on all directories above one name of each inode, as in a kernel's path lookup. For
 // requests that need an open file, the caller must also be allowed to open it. Call at the start of the operation.
 //
-// Follow-up requests pass whoever the caller is: the session may use a file that it has opened, and release its own
-// locks. Under a key that squashes only root, it may also sync what it has written; the caller in `call` is then
-// changed to the file's owner.
+// Follow-up requests are exempt: the session may use a file that it has opened (except for squashed root's own access
+// by path), and release its own locks. Under a key that squashes only root, it may also sync what it has written; the
+// caller in `call` is then changed to the file's owner.
 Status CheckReach(const Sessions& sessions, View& view, pb::Method method, Call& call);
 // Checks that `caller` may search all directories above one name of inode `id`, in the live tree or snapshot that
-// `view` reads. In the live tree, an inode that the session was permitted to open always passes.
+// `view` reads. In the live tree, an inode that the session was permitted to open always passes, and if
+// Sessions::ClaimsAsAnyUser is true, any non-root user's search permission is enough.
 Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, InodeId id);
 // Checks whether a session may reclaim a lock on `inode` after a lost connection or a metaserver restart. The inode
 // must be under the key's root directory. If the key names a user, that user must be allowed to reach and open it.

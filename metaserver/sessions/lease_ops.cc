@@ -1,4 +1,4 @@
-// ACQUIRE_LEASE, and LIST_LEASES for people.
+// Handles ACQUIRE_LEASE, and LIST_LEASES, which serves diagnostic commands.
 #include <algorithm>
 
 #include "common/proto/lease.pb.h"
@@ -28,11 +28,13 @@ Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest
   const SessionId session(request.caller().session());
   const InodeId id(request.inode());
   const LeaseMode want = request.exclusive() ? LeaseMode::kExclusive : LeaseMode::kShared;
-  // A client discards a lease that it asked for before a recall, and asks again at once, so before the next recall. To
-  // keep it from losing every turn, a request that crosses a recall gets no lease, and is answered after that recall.
+  // A client discards a lease that it requested before a recall reached it, so granting one could waste its turn every
+  // time. A request for an exclusive lease that arrives during a recall from that client is therefore answered after
+  // the recall, with no lease. The client then asks again at once.
   bool crossed = false;
   auto run = [&](View& view) -> Status {
-    TRY(CheckInRoot(view, request.caller(), id));  // it may have left while this waited
+    // The inode may have been moved out of the client key's root directory while this request waited.
+    TRY(CheckInRoot(view, request.caller(), id));
     TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
     if (request.exclusive() && asked_.contains({session, id})) {
       crossed = true;

@@ -22,7 +22,7 @@ size_t LeaseTable::PlaceOf(SessionId session, const OfInode& entry) const {
   return found == entry.index->places.end() ? entry.holders.size() : found->second;
 }
 
-// As one that holds nothing yet.
+// Adds the session to the inode's holders, with mode kNone for now.
 void LeaseTable::Append(OfInode& entry, SessionId session) {
   if (!entry.index && entry.holders.size() >= kHoldersWithoutIndex) {
     entry.index = std::make_unique<Index>();
@@ -47,7 +47,7 @@ void LeaseTable::SetMode(InodeId inode, OfInode& entry, size_t place, LeaseMode 
   else session->second.exclusive.erase(inode);
 }
 
-// The last holder takes its place.
+// Removes the holder at `place`, by moving the last holder there.
 void LeaseTable::Remove(InodeId inode, OfInode& entry, size_t place) {
   SetMode(inode, entry, place, LeaseMode::kNone);
   const SessionId id = entry.holders[place].session;
@@ -119,7 +119,8 @@ void LeaseTable::Set(SessionId session, InodeId inode, LeaseMode mode) {
   OfInode& entry = inodes_[inode];
   size_t place = PlaceOf(session, entry);
   if (place == entry.holders.size()) {
-    if (place == entry.holders.capacity()) {  // commands come and go, and each leaves an entry
+    // Before the vector grows, remove the sessions that have ended. Each short-lived client leaves an entry behind.
+    if (place == entry.holders.capacity()) {
       RemoveEnded(inode, entry);
       entry.holders.reserve(2 * entry.holders.size());
       place = entry.holders.size();

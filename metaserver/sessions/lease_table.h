@@ -1,4 +1,4 @@
-// LeaseTable: which session holds which lease.
+// LeaseTable: records which session holds which lease on which inode.
 #pragma once
 
 #include <cstdint>
@@ -12,44 +12,47 @@
 
 namespace shoal::meta {
 
-// One session's lease on an inode. A plain value.
+// One session's lease (right to cache) on an inode.
 struct LeaseHolder {
   SessionId session;
   LeaseMode mode = LeaseMode::kNone;
-  uint64_t suspended_for = 0;  // see Leases::MarkOf; 0: it is not suspended
-  uint64_t keeps_below = 0;    // not 0: it is suspended for appends, and its holder caches nothing from this offset on
+  uint64_t suspended_for = 0;  // if not 0, the lease is suspended for the change with this id (Leases::MarkOf)
+  // If not 0, the lease is suspended because another client appends. The holder keeps only the pages below this offset.
+  uint64_t keeps_below = 0;
 };
 
-// Plain bookkeeping, in memory. Nearly every inode has one holder, but a few have one for each client: only Holders and
-// DropInode take longer for those. Owner: Leases; namespace thread. No errors.
+// The in-memory table of leases. Nearly every inode has one holder, but a few have one per client. Those get an index,
+// so that finding one holder stays fast. Owner: Leases; namespace thread.
 class LeaseTable {
  public:
-  // The holders of an inode's leases, in no order; empty: none. Good until the next call.
+  // Returns the holders of the inode's leases, in no order. The result is valid until the next call on this table.
   const std::vector<LeaseHolder>& Holders(InodeId inode);
-  // The same if one of them may be exclusive, else empty.
+  // Returns all holders of the inode if one of them may be exclusive, and otherwise an empty list.
   const std::vector<LeaseHolder>& HoldersIfExclusive(InodeId inode);
   LeaseMode Held(SessionId session, InodeId inode) const;
   bool HasOtherHolder(SessionId session, InodeId inode);
-  // Sets what the session holds; kNone takes it away. That ends a suspension.
+  // Sets the session's lease on the inode, and ends any suspension of it. kNone removes the lease.
   void Set(SessionId session, InodeId inode, LeaseMode mode);
-  // Only a shared lease can be suspended.
+  // Marks the session's lease as suspended, so that its client may cache nothing new. Does nothing unless the lease is
+  // shared.
   void Suspend(SessionId session, InodeId inode, uint64_t mark, uint64_t keeps_below = 0);
   uint64_t SuspendedFor(SessionId session, InodeId inode) const { return Of(session, inode).suspended_for; }
   uint64_t KeepsBelow(SessionId session, InodeId inode) const { return Of(session, inode).keeps_below; }
-  // All of a session: it has ended. Its entries among the holders of inodes go when they are come across.
+  // Drops all leases of a session that has ended. Its entries in the inodes' lists of holders are removed lazily.
   void DropSession(SessionId session) { sessions_.erase(session); }
   void DropInode(InodeId inode);
   size_t inodes() const { return inodes_.size(); }
   size_t CountOf(SessionId session) const;
-  size_t sessions() const { return sessions_.size(); }  // that hold any
+  size_t sessions() const { return sessions_.size(); }  // returns how many sessions hold any lease
   const std::unordered_set<InodeId>& ExclusiveOf(SessionId session) const;
-  // Some inodes with leases, other ones each time, as far as they can be found by looking at a few places.
+  // Returns about `count` leased inodes, continuing where the last call stopped. May return fewer, since it examines a
+  // limited number of hash buckets.
   std::vector<InodeId> Sample(size_t count);
-  // How many holders were looked at so far.
+  // Returns how many holders have been examined so far, as a measure of work.
   uint64_t steps() const { return steps_; }
 
  private:
-  // Of an inode with many holders.
+  // For an inode with many holders: each session's position in the list, and how many hold exclusive leases.
   struct Index {
     std::unordered_map<SessionId, size_t> places;
     size_t exclusive = 0;
@@ -63,14 +66,14 @@ class LeaseTable {
     std::unordered_set<InodeId> exclusive;
   };
   LeaseHolder Of(SessionId session, InodeId inode) const;
-  size_t PlaceOf(SessionId session, const OfInode& entry) const;  // the end: it is not there
+  size_t PlaceOf(SessionId session, const OfInode& entry) const;  // returns holders.size() if the session is absent
   void Append(OfInode& entry, SessionId session);
   void SetMode(InodeId inode, OfInode& entry, size_t place, LeaseMode mode);
   void Remove(InodeId inode, OfInode& entry, size_t place);
   void RemoveEnded(InodeId inode, OfInode& entry);
 
   std::unordered_map<InodeId, OfInode> inodes_;
-  std::unordered_map<SessionId, OfSession> sessions_;  // no count is 0; who is not here holds nothing
+  std::unordered_map<SessionId, OfSession> sessions_;  // only the sessions that hold at least one lease
   size_t next_bucket_ = 0;
   mutable uint64_t steps_ = 0;
 };

@@ -17,20 +17,29 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kOthersFirst = 5ms;    // see closed_
-constexpr int kJitterPerHeadStart = 20;   // in a crowd, the loop takes longer to come back to who has waited
-constexpr size_t kMaxInodes = 1'000'000;  // with leases; some are recalled above
+constexpr Duration kOthersFirst = 5ms;  // after a recall, the head start of the session that has waited longest
+// The head start after a recall grows by the reconnection jitter divided by this. With many clients, the event loop
+// takes longer to get back to the waiting request.
+constexpr int kJitterPerHeadStart = 20;
+constexpr size_t kMaxInodes = 1'000'000;  // with more leased inodes than this, some leases are recalled
 constexpr size_t kRecalledAtOnce = 2000;
 constexpr Duration kAskAgain = 100ms;
-constexpr Duration kComesBack = 2s;  // a client that lives connects again at once
-constexpr Duration kTryAgain = 1ms;  // a lease that others come first for
+constexpr Duration kComesBack = 2s;  // a live client reconnects within this time
+constexpr Duration kTryAgain = 1ms;  // the retry delay for a lease that can't be granted yet
 constexpr size_t kManyClosed = 1000;
 constexpr Duration kSharedLately = 1s;
-constexpr int kLooksAtWaiters = 8;  // in a session timeout
-constexpr int kPausePerRecall = 4;  // so readers spend at most a fifth of their time waiting for recalls
+// Checks per session timeout of whether a recalled client's write is waiting for other clients.
+constexpr int kLooksAtWaiters = 8;
+// After a reader has recalled an exclusive lease, the holder waits this many times the recall's duration to get it
+// back. So readers spend at most a fifth of their time waiting for recalls.
+constexpr int kPausePerRecall = 4;
 const size_t kFewAsked = TestCap<size_t>(8);
-constexpr size_t kMostSuspended = 128;        // holders of one inode: each later change looks at them all
-constexpr uint64_t kForAppends = UINT64_MAX;  // as the mark of a suspension, which outlasts the holder's connection
+// With more holders of an inode than this, leases are recalled rather than suspended, since each later change examines
+// all suspended holders.
+constexpr size_t kMostSuspended = 128;
+// LeaseHolder::suspended_for of a lease that is suspended for appends. Unlike other values, it stays valid when the
+// holder reconnects.
+constexpr uint64_t kForAppends = UINT64_MAX;
 
 }  // namespace
 
@@ -53,7 +62,8 @@ void Leases::Interrupt() {
   for (auto& [id, recalling] : recalling_) recalling.few_left.WakeAll();
 }
 
-// Nobody can have an inode that is deleted.
+// Drops the leases on a deleted inode. If an inode has moved, invalidates the results of WatchBuffered that the move
+// may affect.
 void Leases::Changed(const RecordChange& change) {
   const InodeId id(change.key.number(0));
   if (!change.record) return table_.DropInode(id);
@@ -102,17 +112,18 @@ bool Leases::IsPaused(SessionId id) const {
 bool Leases::HasExited(SessionId id) const {
   const auto gone = left_.find(id);
   if (gone == left_.end()) return false;
-  // While others return, it may be behind them in the queue.
+  // While other clients are reconnecting, this one may be queued behind them, so wait longer.
   const Duration jitter = sessions_.ReconnectJitter();
   const SteadyTime since = std::clamp<SteadyTime>(last_return_, gone->second, gone->second + 5 * jitter);
   return sessions_.Running() - since > kComesBack + jitter;
 }
 
-// ---- parts of operations ----
+// ---- called inside operations ----
 
-// New leases would only have to be recalled at once.
+// Returns whether `session` may get no new lease on the inode right now: the file is changing, or its leases are being
+// recalled, or another session has priority. A new lease would only have to be recalled at once.
 bool Leases::Closed(InodeId id, SessionId session) {
-  if (busy_.Contains(id)) return true;  // it is being cut: size and bytes do not fit together
+  if (busy_.Contains(id)) return true;  // a truncation or the like is in progress: size and data disagree
   if (const auto recalling = recalling_.find(id); recalling != recalling_.end() && recalling->second.written)
     return true;
   if (closed_.empty()) return false;
@@ -121,7 +132,7 @@ bool Leases::Closed(InodeId id, SessionId session) {
   if (it->second.first == session) return false;
   if (Now() < it->second.until) return true;
   closed_.erase(it);
-  refused_.erase(id);  // it does not come any more
+  refused_.erase(id);  // the session with priority did not come back in time
   return false;
 }
 
@@ -133,7 +144,7 @@ void Leases::Grant(SessionId session, InodeId id, LeaseMode mode) {
   if (table_.inodes() > kMaxInodes) Shrink();
   auto it = closed_.find(id);
   if (it == closed_.end() || it->second.first != session) return;
-  it->second.first = {};  // served: the next one's turn
+  it->second.first = {};  // this session has had its turn
   if (it->second.until != SteadyTime::max()) closed_.erase(it);
 }
 
@@ -144,7 +155,8 @@ std::vector<Leases::Wanted> Leases::ConflictsOf(SessionId session, InodeId id, L
   for (const LeaseHolder& holder : holders) {
     if (holder.session == session || holder.mode <= leave) continue;
     Wanted one{holder.session, id, leave};
-    // To give up its pages, a client may need the file's size. It must not wait for a write that waits for it.
+    // To drop its pages for a recall, a client may need the file's size. That request must not wait for a writer that
+    // is itself waiting for this recall.
     one.spares_write = leave == LeaseMode::kShared && asked_.contains({session, id});
     if (one.spares_write && writing_.contains({holder.session, id})) continue;
     if (!holder.keeps_below) one.keep_below = keep_below;
@@ -191,7 +203,8 @@ Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseM
 
 Status Leases::ReadNames(View& view, SessionId session, InodeId directory) {
   if (view.again() || view.snapshot() || Alone(session)) return {};
-  const bool changes = view.caller().sequence() != 0;  // then Change would ask for the rest
+  // If the request changes something, recall the lease entirely now, rather than in two steps.
+  const bool changes = view.caller().sequence() != 0;
   for (const LeaseHolder& holder : table_.HoldersIfExclusive(directory)) {
     if (holder.session == session || holder.mode != LeaseMode::kExclusive) continue;
     NoteShared(directory, changes ? SessionId() : holder.session);
@@ -288,17 +301,19 @@ Status Leases::Change(View& view, SessionId session, const std::vector<InodeChan
     }
   }
   if (conflicts.empty()) return {};
-  return NeedRecall(view, SessionId(), std::move(conflicts));  // it wants no lease
+  return NeedRecall(view, SessionId(), std::move(conflicts));  // no session gets priority: this one wants no lease
 }
 
 // ---- suspensions ----
 
-// Who changes many names is faster with the directory to itself.
+// Returns whether a name change may just suspend the directory's leases: only if no other came in the last second. A
+// client that changes many names is faster once the others' leases are recalled.
 bool Leases::MaySuspendNames(InodeId directory) {
   return std::exchange(names_changed_[directory.value % names_changed_.size()], Now()) + kSharedLately < Now();
 }
 
-// A new connection voids it: a mount's next worker inherits the leases, but not that they were suspended.
+// Returns the id under which the session's lease is suspended for the change `small`. It differs for each connection,
+// because a mount's next worker process inherits the leases but does not know that they were suspended.
 uint64_t Leases::MarkOf(SessionId session, uint64_t small) const {
   const Session* found = sessions_.Find(session);
   return std::max<uint64_t>(1, small + (found ? found->connections : 0));
@@ -309,14 +324,15 @@ LeaseMode Leases::InForce(SessionId session, InodeId id) const {
   return held == LeaseMode::kShared && table_.SuspendedFor(session, id) ? LeaseMode::kNone : held;
 }
 
-// A lease that has changed meanwhile is left to the operation's next attempt.
+// Returns whether the holder still has more than this recall allows. If a lease to be suspended has changed meanwhile,
+// returns false, and the operation's next attempt deals with it.
 bool Leases::Holds(const Wanted& wanted) const {
   if (wanted.keep_below && table_.KeepsBelow(wanted.session, wanted.inode)) return false;
   if (wanted.small) return InForce(wanted.session, wanted.inode) == LeaseMode::kShared;
   return table_.Held(wanted.session, wanted.inode) > wanted.leave;
 }
 
-// `connections`: the session's, when it was asked.
+// Applies a client's answer to a recall. `connections` is the session's connection count when the recall was sent.
 void Leases::HearAnswer(const std::vector<Wanted>& wanted, const pb::RecallLeasesResponse& answer,
                         uint64_t connections) {
   const std::unordered_set<uint64_t> kept(answer.kept().begin(), answer.kept().end());
@@ -343,7 +359,7 @@ void Leases::Returned(const Wanted& lease, bool kept, uint64_t connections) {
 
 // ---- changes by owners and writers ----
 
-// While a lease is being recalled it can't become exclusive.
+// Shared leases need not be awaited, because a lease that is being recalled can't become exclusive.
 Status Leases::ChangeForOwner(View& view, InodeId id) {
   std::vector<Wanted> readers;
   for (const LeaseHolder& holder : table_.Holders(id)) {
@@ -388,7 +404,9 @@ void Leases::Renew(SessionId session, InodeId id) {
 
 Task<Status> Leases::RecallForWrite(SessionId session, InodeId id, std::vector<Wanted> wanted) {
   const auto entry = writing_.emplace(session, id);
-  if (const auto asked = asked_.find({session, id}); asked != asked_.end()) asked->second.WakeAll();  // spares_write
+  // Wake those who wait for this session's lease. Some must stop waiting now that its write waits too
+  // (Wanted::spares_write).
+  if (const auto asked = asked_.find({session, id}); asked != asked_.end()) asked->second.WakeAll();
   Status recalled = co_await Recall(SessionId(), std::move(wanted));
   writing_.erase(entry);
   co_return recalled;
@@ -413,7 +431,8 @@ Task<Status> Leases::RecallOpen(SessionId id) {
   return Recall(SessionId(), std::move(wanted));
 }
 
-// Ends when nobody holds any more than wanted. The caller bounds the wait.
+// Recalls the leases, and returns when no holder has more than `wanted` allows. The session `waiting` may then get
+// priority for a new lease. Has no timeout; the caller must bound the wait.
 Task<Status> Leases::Recall(SessionId waiting, std::vector<Wanted> wanted) {
   for (const Wanted& one : wanted) {
     Closing& closing = closed_[one.inode];
@@ -422,7 +441,7 @@ Task<Status> Leases::Recall(SessionId waiting, std::vector<Wanted> wanted) {
       closing.first = refused == refused_.end() ? waiting : refused->second;
   }
   AskFor(wanted);
-  // An inode whose holders have answered does not stay closed for the sake of another.
+  // Wait for each inode separately, so that a slow holder of one does not block new leases on the others.
   std::map<InodeId, std::vector<Wanted>> by_inode;
   for (const Wanted& one : wanted) by_inode[one.inode].push_back(one);
   TaskGroup group(env_.loop);
@@ -434,7 +453,8 @@ Task<Status> Leases::Recall(SessionId waiting, std::vector<Wanted> wanted) {
   co_return Status();
 }
 
-// Of one inode. It waits for one holder at a time, so the answer of another costs it nothing.
+// Waits until the given holders of one inode have answered. Waits for one at a time, so the others' answers don't wake
+// this task.
 Task<void> Leases::AwaitHolders(SessionId waiting, std::vector<Wanted> wanted) {
   const InodeId id = wanted.front().inode;
   closed_[id].until = SteadyTime::max();
@@ -446,7 +466,7 @@ Task<void> Leases::AwaitHolders(SessionId waiting, std::vector<Wanted> wanted) {
       WaitList& answer = asked->second;
       co_await answer.Wait();
     } else {
-      AskFor(wanted);  // another had asked for less
+      AskFor(wanted);  // an earlier recall left the holder more than this one allows
     }
   }
   Closing& closing = closed_[id];
@@ -454,8 +474,9 @@ Task<void> Leases::AwaitHolders(SessionId waiting, std::vector<Wanted> wanted) {
   if (--closing.recalls == 0) closing.until = Now() + kOthersFirst + sessions_.ReconnectJitter() / kJitterPerHeadStart;
 }
 
-// Otherwise each of thousands who want to change an inode would list thousands of holders. It does not wait for the
-// last few, as it may be one of them.
+// If many recalls of the inode are running, restarts the operation when only a few are left. Otherwise thousands of
+// waiting operations would each list thousands of holders. Does not wait for the last few, since the caller may be one
+// of them.
 Status Leases::WaitIfCrowdIsAsked(View& view, InodeId id) {
   const auto recalling = recalling_.find(id);
   if (recalling == recalling_.end() || recalling->second.holders <= kFewAsked) return {};
@@ -472,7 +493,7 @@ Task<Status> Leases::AwaitFewAsked(InodeId id) {
   co_return Status();
 }
 
-// One message for each session; what it was asked for already is waited for.
+// Starts the recalls, with one message per session. Skips the leases that are already being recalled.
 void Leases::AskFor(const std::vector<Wanted>& wanted) {
   std::vector<std::vector<Wanted>> messages;
   std::unordered_map<SessionId, size_t> places(wanted.size());
@@ -488,13 +509,13 @@ void Leases::AskFor(const std::vector<Wanted>& wanted) {
     driver_.Spawn(Ask(session, std::move(items)));
   };
   driver_.Spawn(InSlices<std::vector<Wanted>>(env_.loop, std::move(messages), ask));
-  commit_.Hurry();  // who is asked waits for answers first
+  commit_.Hurry();  // write the queued batches now: a recalled client first waits for its pending answers
 }
 
 Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
   recalls_.Add(wanted.size());
   SteadyTime until = sessions_.Running() + env_.options.session_timeout;
-  // It is not late while its write waits for another holder.
+  // Keep extending the client's deadline while its write is waiting for another client's lease.
   std::unique_ptr<EventLoop::Timer> watch;
   const std::function<void()> look = [&] {
     if (std::ranges::any_of(wanted, [&](const Wanted& one) { return writing_.contains({id, one.inode}); }))
@@ -517,7 +538,7 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
   while (!stopping_) {
     Session* session = sessions_.Find(id);
     if (!session && table_.CountOf(id) == 0) break;
-    if (!session || session->ending) {  // SessionEnded takes its leases, and wakes who waits for them
+    if (!session || session->ending) {  // SessionEnded will drop its leases and wake the waiters
       co_await env_.loop.Sleep(kAskAgain);
       continue;
     }
@@ -527,7 +548,8 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
     if (dead || left <= 0s) {
       evictions_.Add();
       sessions_.Evict(id, dead ? "its process exited" : "it did not return a lease that another client needs");
-      // A read-only metaserver refuses at once, and who waits would ask again at once.
+      // A read-only metaserver refuses to evict the session. Pause then, or the waiters would repeat the recall in a
+      // busy loop.
       if (const Session* stays = sessions_.Find(id); stays && !stays->ending) co_await env_.loop.Sleep(1s);
       break;
     }
@@ -541,7 +563,7 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
       }
     }
     auto pause = env_.loop.Sleep(std::clamp<Duration>(left, 1ms, kAskAgain + sessions_.ReconnectJitter() / 4));
-    co_await pause;  // it may come back, or end
+    co_await pause;  // meanwhile the client may reconnect, or its session may end
   }
   for (const Wanted& one : wanted) EndAsking({id, one.inode});
 }
@@ -572,7 +594,8 @@ void Leases::EndNamesTerm(SessionId session, const std::vector<Wanted>& wanted) 
   }
 }
 
-// Too many: some of them are given up, whoever needs them again gets them again.
+// Recalls the leases on some arbitrary inodes, to bound the table's size. Clients that still need them acquire them
+// again.
 void Leases::Shrink() {
   if (asked_.size() >= kRecalledAtOnce) return;
   std::vector<Wanted> some;
@@ -595,7 +618,7 @@ void Leases::Connected(SessionId session, Connection& connection) {
   if (left_.erase(session)) last_return_ = sessions_.Running();
   watched_.erase(session);
   connection.OnClose([this, alive = alive_, session, raw = &connection](const Error& why, bool) {
-    if (!*alive || why.code == ErrorCode::kTimeout) return;  // silence says nothing
+    if (!*alive || why.code == ErrorCode::kTimeout) return;  // a timeout does not show that the process has exited
     const Session* closed = sessions_.Find(session);
     std::shared_ptr<Connection> now = closed ? closed->connection.lock() : nullptr;
     if (closed && (!now || now.get() == raw)) left_[session] = sessions_.Running();

@@ -1,4 +1,4 @@
-// Leases: what sessions may cache, and how they are asked to give it up.
+// Leases: grants clients the right to cache inodes, and recalls it.
 #pragma once
 
 #include <array>
@@ -36,23 +36,25 @@ class Sessions;
 struct CallInfo;
 struct Session;
 
-// A session that holds a shared lease on an inode may cache its attributes, a file's data and a directory's names; with
-// an exclusive one it may gather writes to a file, and answer by itself for what it does to attributes and names, too.
-// Leases come with answers, and stay until they are recalled or the session ends. Whatever would make something untrue
-// that others have cached waits until they have given it up: an operation names the inodes that it tells of (Tell) and
-// those that it changes (Change), and starts again when the holders have answered. Nobody waits on the namespace
-// thread, and what a holder does to give up a lease (write, allocate, commit) waits for no lease.
+// Grants and recalls leases. A shared lease lets a client cache an inode's attributes, and a file's data or a
+// directory's names. An exclusive lease also lets it buffer writes, and complete changes to attributes and names before
+// the metaserver has answered. Leases come with answers, and last until they are recalled or the session ends.
 //
-// An exclusive lease on a directory lets its holder make and remove names before they are told (Caller.early): only
-// while it has heard of this metaserver for less than kNamesTerm. So a silent holder keeps others from reading the
-// names no longer than that.
+// An operation names the inodes that it reports to its client (Tell) and those that it changes (Change). If other
+// clients hold conflicting leases, they are recalled, and the operation restarts when the holders have answered. The
+// namespace thread never blocks. The requests that a holder needs to give up a lease (write, allocate, commit) don't
+// wait for other leases.
 //
-// An append lease is the exclusive one beside others that are suspended for appends (LeaseHolder::keeps_below). Its
-// client takes it for a shared lease that lets it write behind the end of the file.
+// The exclusive holder of a directory may create and remove names ahead of the metaserver (Caller.early), but only
+// within kNamesTerm of last hearing from it. So a silent holder keeps others from reading the names for no longer than
+// that.
 //
-// A holder that does not answer within the session timeout loses its session; its writes are fenced like those of any
-// dead client. In memory only: after a restart the sessions that come back in time tell what they hold; who comes later
-// has lost it. Owner: Core; namespace thread.
+// An append lease is stored as an exclusive lease, alongside other clients' leases that are suspended for appends
+// (LeaseHolder::keeps_below). Its client treats it as a shared lease that also allows writing past the end of the file.
+//
+// A holder that does not answer within the session timeout loses its session, and its writes are fenced. Leases are
+// kept in memory only. After a restart, clients that reconnect in time reclaim theirs; later ones have lost them.
+// Owner: Core; namespace thread.
 class Leases final : public Component, public RecordWatcher, CoreContext {
  public:
   Leases(const CoreContext& context, Sessions& sessions, HandIn& hand_in);
@@ -60,56 +62,67 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // Registers ACQUIRE_LEASE and LIST_LEASES.
   void Register() override;
   void Interrupt() override;
-  // Called when a client has answered a recall, with the lease that it keeps.
+  // Sets a callback for when a client has answered a recall. It receives the lease that the client keeps.
   void OnReturned(std::function<void(SessionId, InodeId, LeaseMode)> callback) { on_returned_ = std::move(callback); }
 
-  // ---- parts of operations: their errors are returned at once ----
-  // The session is told of the inode as it is now. Who may know of something newer tells it first. Gives what the
-  // session holds then: `want`, if nothing stands against it (with `insist` the others give up what does), or less.
-  // `keep_below`, unless it is 0, is the file's size, and makes an append lease enough.
+  // ---- called inside operations, which must return any error at once ----
+  // Call before reporting the inode to `session`. First recalls another client's exclusive lease, since that client may
+  // have newer state. Returns the lease that the session then holds: `want` if nothing conflicts, or else less. With
+  // `insist`, recalls the conflicting shared leases too. A nonzero `keep_below` is the file's size, and means that an
+  // append lease is enough.
   Result<LeaseMode> Tell(View& view, SessionId session, InodeId id, LeaseMode want = LeaseMode::kShared,
                          bool insist = false, uint64_t keep_below = 0);
-  // The same without waiting, for listings. Nothing: somebody may know of something newer, so say nothing of the inode.
+  // Tries to grant a shared lease without waiting, for directory listings, and returns the session's lease. Returns
+  // nullopt if another client holds the exclusive lease; the caller must then omit the inode's attributes.
   std::optional<LeaseMode> TellNow(SessionId session, InodeId id);
-  // For those of which TellNow would say nothing: who may know of something newer tells it first.
+  // Downgrades other clients' exclusive leases on `ids` to shared, which makes them send their buffered changes.
+  // Restarts the operation if there were any.
   Status TellLater(View& view, SessionId session, const std::vector<InodeId>& ids);
-  // Whether it has one that it was not asked to give up.
+  // Returns the session's lease on the inode, or kNone if that lease is being recalled.
   LeaseMode Held(SessionId session, InodeId id) {
     return asked_.contains({session, id}) ? LeaseMode::kNone : table_.Held(session, id);
   }
-  // The session reads names of a directory: who may have newer ones tells them first.
+  // Call before `session` reads a directory's names. Recalls another client's exclusive lease, since that client may
+  // have unsent changes.
   Status ReadNames(View& view, SessionId session, InodeId directory);
-  // Others wanted to know of it a short while ago: an exclusive lease would only go back and forth.
+  // Returns whether clients have competed for the inode within the last second. An exclusive lease would then only go
+  // back and forth.
   bool IsSharedLately(InodeId id);
-  // Which lease the session is offered on a directory that it changes. If others have only read there, the exclusive
-  // one comes back as soon as recalling it costs them little.
+  // Returns the lease to offer a session that changes the directory: exclusive, unless clients have just competed for
+  // it. If the others only read, it becomes exclusive again after a pause that keeps their cost of recalls low.
   LeaseMode OfferToChanger(SessionId session, InodeId directory);
-  // Changes for the session: all others have given up what they cached of the inodes.
+  // Call before changing the inodes for `session`. Recalls all other clients' leases on them, and restarts the
+  // operation if there were any.
   Status Change(View& view, SessionId session, const std::vector<InodeId>& ids);
-  Status Change(View& view, SessionId session, const std::vector<InodeChange>& changes);  // may suspend instead
+  // For a small change, such as a chmod or one new name, this overload may suspend shared leases instead of recalling
+  // them.
+  Status Change(View& view, SessionId session, const std::vector<InodeChange>& changes);
   Status Change(View& view, SessionId session, InodeId id) {
     return Alone(session) ? Status() : Change(view, session, std::vector<InodeId>{id});
   }
-  // A change that matters only under the exclusive lease: shared ones are recalled, but not awaited.
+  // Call before a change that matters only to the holder of an exclusive lease. Waits for that lease's recall; shared
+  // leases are recalled without waiting.
   Status ChangeForOwner(View& view, InodeId id);
-  // As Change, for a write. Two may have stored into mappings of a file under shared leases, and each writes that out
-  // before it gives up its own: who comes second does not wait for the first, so they take turns. Unless it
-  // `overwrites`, the holder of an append lease leaves the others their pages.
+  // Call before committing a write; recalls other clients' leases on the file. Does not wait for a client whose own
+  // write is waiting for recalls: two clients that flush mmap stores to answer a recall would deadlock. If `overwrites`
+  // is false and the session has an append lease, the others keep their pages.
   Status Write(View& view, SessionId session, InodeId id, bool overwrites = true);
-  // A change of attributes that takes effect at once. Other clients' caches are recalled, but not awaited.
+  // Call for a change of attributes that must take effect at once. Invalidates other clients' cached attributes
+  // afterwards, without waiting for them.
   void ChangeFirst(View& view, SessionId session, InodeId id);
-  // Comes before the session opens an executable file for writing, or truncates it (leases_running.cc).
-  // Errors: kTextBusy if another client is executing the file.
+  // Call before the session opens an executable file for writing, or truncates it. Fails with kTextBusy (kBusy for an
+  // older client) if another client is executing the file.
   Status CheckNotRunning(View& view, SessionId session, InodeId id);
-  // The session writes out what it gathered under a lease that it has lost, and nobody has changed the file since: it
-  // holds the lease again, whether its client knows that or not, so that others wait until all is written.
+  // Gives the exclusive lease back to a session that is flushing writes buffered under a lease that it lost, unless
+  // another client holds one. Others then wait until the flush is complete; the client is not told. Requires that
+  // nobody else has changed the file since.
   void Renew(SessionId session, InodeId id);
-  // Whether that needs looking at all: only one session holds leases, or none.
+  // Returns whether no other session holds any lease, so that there can be no conflicts.
   bool Alone(SessionId session) const {
     return table_.sessions() == 0 || (table_.sessions() == 1 && table_.CountOf(session) > 0);
   }
-  // Whether the leases on the file leave it possible that the session is writing it. A session that is not back after a
-  // restart has no lease here, though its client may count on one.
+  // Returns whether the leases on the file allow that the session is writing it. Having no lease here does not rule
+  // that out: a client that has not reconnected after a restart may still rely on its old one.
   bool MayBeWriting(SessionId session, InodeId id) {
     return table_.Held(session, id) != LeaseMode::kShared && !table_.HasOtherHolder(session, id);
   }
@@ -117,57 +130,64 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   uint64_t steps() const { return table_.steps(); }
 
   // ---- for snapshots ----
-  // Whether it may have changed the inode without telling yet, even if its lease is being recalled.
+  // Returns whether the session may have changes to the inode that it has not sent yet, even if its lease is being
+  // recalled.
   bool MayBuffer(SessionId session, InodeId id) {
     return table_.Held(session, id) == LeaseMode::kExclusive || overdue_.contains({session, id});
   }
-  // How many such inodes there are, at most.
+  // Returns an upper bound on the number of inodes for which the session may have unsent changes.
   size_t CountBuffered(SessionId session) const;
-  // All such inodes. IsWatchValid is true from now until the session gets another, or one of them may have moved.
+  // Returns the inodes for which the session may have unsent changes. IsWatchValid then stays true until the session
+  // gets another exclusive lease or reconnects, or one of these inodes may have moved.
   std::vector<InodeId> WatchBuffered(SessionId session);
   bool IsWatchValid(SessionId session) const { return watched_.contains(session); }
   void EndWatches() { watched_.clear(); }
 
   // ---- sessions ----
-  // It is back after a restart of the metaserver: what it says that it holds counts, if nothing was changed yet.
+  // Restores the leases that a client claims when it reconnects after a metaserver restart. Returns false if it is too
+  // late, because other requests are already being served.
   bool Reclaim(SessionId session, const pb::OpenSessionRequest& request);
-  // Its side closed the connection a while ago, as when a process ends.
+  // Returns whether the client's process seems to have exited: its connection closed, and it has not reconnected for
+  // about two seconds (longer with many clients).
   bool HasExited(SessionId session) const;
-  // It writes out all files that it has open and forgets their grants, even where it holds no lease.
+  // Makes the client flush all its open files and forget its permissions to write their chunks, even where it holds no
+  // lease.
   Task<Status> RecallOpen(SessionId session);
-  // It is there (again).
+  // Records that the session has connected or reconnected, and watches for the connection to close.
   void Connected(SessionId session, Connection& connection);
 
  private:
   struct Wanted {
     SessionId session;
     InodeId inode;
-    LeaseMode leave = LeaseMode::kNone;  // what it may keep
-    bool directory = false;              // and keeps after kNamesTerm, whether it has answered or not
-    uint64_t small = 0;                  // not 0: a suspension is enough; as in InodeChange
+    LeaseMode leave = LeaseMode::kNone;  // the most that the holder may keep
+    // If set and `leave` is kShared, the lease is downgraded after kNamesTerm even if the holder has not answered.
+    bool directory = false;
+    uint64_t small = 0;  // if not 0, suspending the lease is enough (InodeChange::small)
     std::string name{};
-    uint64_t keep_below = 0;    // not 0: a suspension for appends is enough
-    bool spares_write = false;  // the holder is not awaited while its write waits for recalls
+    uint64_t keep_below = 0;    // if not 0, the holder may keep its pages below this offset
+    bool spares_write = false;  // don't wait for the holder while its own write is waiting for recalls
   };
-  // An inode on which nobody gets a new lease for a while (`until`; the greatest time: while old ones are recalled),
-  // but the session that has waited longest for one.
+  // Blocks new leases on an inode until `until`, which is the maximum time while recalls are running. Only `first`, the
+  // session that has waited longest, is exempt.
   struct Closing {
     SteadyTime until{};
     SessionId first;
-    size_t recalls = 0;  // that wait for its holders
+    size_t recalls = 0;  // recalls that are waiting for the inode's holders
   };
-  // An inode whose exclusive lease was recalled lately.
+  // An inode for which clients have recently competed.
   struct Sharing {
     SteadyTime since{};
-    SessionId changer;  // who held the lease; none: another client changes the inode too
+    SessionId changer;  // the only client that changes the inode; none if several do
     SteadyTime changer_waits_until = SteadyTime::max();
   };
   using HolderAndInode = std::pair<SessionId, InodeId>;
-  // The recalls of one inode that are under way.
+  // The state of the running recalls of one inode.
   struct Recalling {
     explicit Recalling(EventLoop& loop) : few_left(loop) {}
     size_t holders = 0;
-    bool written = false;  // by one of them, so nobody gets a new lease: its bytes would change under it
+    // A holder is flushing writes. Nobody gets a new lease, since the data that it cached would change.
+    bool written = false;
     WaitList few_left;
   };
   Task<Result<TxnId>> Acquire(CallInfo info, const pb::AcquireLeaseRequest& request,
@@ -178,9 +198,10 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   bool Takes(SessionId session) const;
   bool IsPaused(SessionId session) const;
   bool Closed(InodeId id, SessionId session);
-  // Makes a shared lease the exclusive one, if nobody else has one or wanted to know of the inode lately.
+  // Upgrades the session's lease to exclusive, if no other client holds one or has just competed for the inode. Returns
+  // whether it did.
   bool TakeAlone(SessionId session, InodeId id);
-  // `changer`: as in Sharing.
+  // Records that clients compete for the inode. `changer` is the only client that changes it, or none if several do.
   void NoteShared(InodeId id, SessionId changer);
   std::vector<Wanted> ConflictsOf(SessionId session, InodeId id, LeaseMode leave, uint64_t keep_below);
   LeaseMode AsTold(SessionId session, InodeId id, LeaseMode held);
@@ -208,21 +229,29 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   HandIn& hand_in_;
   LeaseTable table_;
   std::function<void(SessionId, InodeId, LeaseMode)> on_returned_;
-  std::array<SteadyTime, 1021> names_changed_{};  // when directories last had to be recalled; they share places
-  std::map<HolderAndInode, WaitList> asked_;      // recalls under way, and who waits for each
+  // When a name change last conflicted with other clients' leases, per directory. Indexed by inode modulo the size, so
+  // directories share entries.
+  std::array<SteadyTime, 1021> names_changed_{};
+  std::map<HolderAndInode, WaitList> asked_;  // running recalls, and the tasks that wait for each
   std::unordered_map<InodeId, Recalling> recalling_;
-  std::set<std::pair<SessionId, InodeId>> overdue_;       // those of them that kNamesTerm has ended
-  std::map<SessionId, bool> watched_;                     // whether it may buffer anything at all
-  std::multiset<std::pair<SessionId, InodeId>> writing_;  // writes that wait for recalls
+  // Directory leases that were downgraded after kNamesTerm, but whose holders have not answered the recall yet.
+  std::set<std::pair<SessionId, InodeId>> overdue_;
+  // The sessions for which IsWatchValid is true. The value says whether they may have any unsent changes.
+  std::map<SessionId, bool> watched_;
+  // Writes that are waiting for other clients' leases to be recalled.
+  std::multiset<std::pair<SessionId, InodeId>> writing_;
   std::unordered_map<InodeId, Closing> closed_;
-  // Who asked in vain first, as others came before: two that ask all the time would keep it out for ever.
+  // For each inode, the first session that was refused a lease because others had priority. It goes first after the
+  // next recall; otherwise two busy clients could starve it.
   std::unordered_map<InodeId, SessionId> refused_;
   std::unordered_map<InodeId, Sharing> shared_;
   size_t prune_shared_at_ = 0;
-  // Sessions whose connection was closed by their side, as when a process ends, since when; until they are back.
+  // The sessions whose connection has closed, as when a process exits, and when it closed. Erased when they reconnect.
   std::unordered_map<SessionId, SteadyTime> left_;
-  SteadyTime last_return_{};                                    // of one of those; both by Sessions::Running
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // false once this is gone: for callbacks of connections
+  // When a session in `left_` last reconnected. This time and those in `left_` are on the clock Sessions::Running.
+  SteadyTime last_return_{};
+  // Set to false by the destructor, for connection callbacks that run later.
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
   bool stopping_ = false;
   Counter& recalls_;
   Counter& evictions_;

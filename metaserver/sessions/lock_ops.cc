@@ -13,7 +13,8 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kLookForCancel = 500ms;  // while a keeper does not answer
+// How often a request checks for its cancellation while it waits for delegated or reclaimed locks.
+constexpr Duration kLookForCancel = 500ms;
 
 Result<LockRange> SpanOf(const pb::LockRange& range) {
   LockRange span;
@@ -27,7 +28,8 @@ Result<LockRange> SpanOf(const pb::LockRange& range) {
   return span;
 }
 
-// Keeps a request parked (Connection::Park): the unlock that it waits for may come behind it. Owner: its coroutine.
+// While it exists, exempts a waiting request from its connection's request limit (Connection::Park). Otherwise waiting
+// requests could block the unlock that they wait for.
 class Parked {
  public:
   explicit Parked(std::shared_ptr<Connection> connection)
@@ -96,7 +98,7 @@ Task<Result<TxnId>> LockOps::GetLock(CallInfo info, const pb::GetLockRequest& re
 Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& request, pb::SetLockResponse& response) {
   const SessionId session(request.caller().session());
   if (request.cancel()) {
-    // It may not have come to wait for the lock itself yet.
+    // The request to cancel may not have reached the lock table yet. If so, remember the cancellation for it.
     if (!table_.Cancel(session, request.cancel()) && (Reclaiming() || coming_.contains({session, request.cancel()})))
       cancelled_.emplace(session, request.cancel());
     co_return TxnId();
@@ -104,7 +106,8 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
   CO_TRY_ASSIGN(const LockRange span, SpanOf(request.range()));
   const InodeId inode(request.inode());
   if (request.unlock()) {
-    // A resumed session's list still has this lock, and would bring it back. Absent clients are not waited for.
+    // Wait until the locks claimed by reconnected clients are restored, or this lock could come back after the unlock.
+    // This does not wait for clients that are still absent.
     if (checking_ > 0) co_await AwaitChecks();
     CO_TRY(sessions_.CheckGeneration(request.caller()));
     table_.Unlock(inode, request.flock(), {session, request.owner()}, span);
@@ -137,18 +140,19 @@ Task<Status> LockOps::Take(CallInfo info, const pb::SetLockRequest& request, Loc
            !background_.stopping());
   coming_.erase(coming);
   if (cancelled_.contains(wait)) {
-    if (!coming_.contains(wait)) cancelled_.erase(wait);  // it may have been sent twice
+    // Keep the cancellation while a resent copy of the request waits.
+    if (!coming_.contains(wait)) cancelled_.erase(wait);
     co_return Fail(ErrorCode::kInterrupted, "the wait for the lock was cancelled");
   }
   CO_TRY(ready);
-  // From a session that has ended meanwhile nobody would take it away again.
+  // Grant no lock to a session that has ended meanwhile, since nothing would release it.
   if (!sessions_.Find(owner.session)) co_return NoSession();
   CO_TRY(sessions_.CheckGeneration(request.caller()));
   if (!request.wait()) co_return table_.Lock(inode, request.flock(), owner, span);
   auto answer = std::make_shared<OneShot<Status>>(background_.loop());
   std::shared_ptr<Connection> connection = info.connection;
   LockTable::Granted granted = [answer, connection](Status status) {
-    answer->Set(status);  // the waiting task must end in any case
+    answer->Set(status);  // wake the waiting task, even if its connection has closed
     return !connection || !connection->closed();
   };
   table_.LockOrWait(inode, request.flock(), owner, span, request.wait_id(), std::move(granted));
@@ -156,7 +160,7 @@ Task<Status> LockOps::Take(CallInfo info, const pb::SetLockRequest& request, Loc
   co_return co_await given;
 }
 
-// ---- locks that clients keep ----
+// ---- locks delegated to clients ----
 
 SessionId LockOps::KeeperOf(InodeId inode) const {
   const auto found = keepers_.find(inode);
@@ -174,7 +178,8 @@ Task<Status> LockOps::AwaitTable(SessionId session, InodeId inode, SteadyTime de
   auto is_kept = [&] { return KeeperOf(inode) && KeeperOf(inode) != session; };
   auto recall = [&](View& view) -> Status {
     TRY(leases_.Tell(view, session, inode, LeaseMode::kNone));
-    // Still there only if its client never heard that it may keep them.
+    // A client returns its delegated locks before it answers the recall. So the delegation still exists only if the
+    // client never learned of it; drop it.
     view.OnApplied([&](TxnId) {
       if (is_kept()) keepers_.erase(inode);
     });
@@ -187,7 +192,7 @@ Task<Status> LockOps::AwaitTable(SessionId session, InodeId inode, SteadyTime de
   co_return Status();
 }
 
-// Nothing is recalled for it: looking must not cost a silent client its session.
+// Only waits, and recalls nothing: a recall could evict a silent client, which a mere listing must not do.
 Task<void> LockOps::AwaitKeepers(InodeId inode) {
   const SteadyTime overdue = Now() + 2 * kLockDelegationTerm;
   ++listing_;
@@ -196,12 +201,13 @@ Task<void> LockOps::AwaitKeepers(InodeId inode) {
   --listing_;
 }
 
-// After a restart nobody keeps any: a client stops that when it connects, and tells its locks with its session.
+// Renews or ends the delegation of a file's locks. Delegations don't survive a restart: a client ends them when it
+// reconnects, and reports its locks with its session.
 Task<Result<TxnId>> LockOps::ReturnLocks(CallInfo, const pb::ReturnLocksRequest& request,
                                          pb::ReturnLocksResponse& response) {
   const SessionId session(request.caller().session());
   const InodeId inode(request.file());
-  // A resumed session's list is older than what follows this request.
+  // First let the locks claimed at a reconnection be restored, since they are older than this request.
   if (checking_ > 0) co_await AwaitChecks();
   CO_TRY(sessions_.CheckGeneration(request.caller()));
   if (!session || KeeperOf(inode) != session) co_return TxnId();
@@ -233,10 +239,11 @@ void LockOps::SessionEnded(SessionId session) {
 
 void LockOps::SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed) {
   if (!resumed) return;
-  table_.DropWaits(session);  // what it still waits for it asks again
+  table_.DropWaits(session);  // the client resends the lock requests that it still waits for
   const Session* opened = sessions_.Find(session);
   if (!opened) return;
-  // Its client has not heard of these yet, and others may have had them since.
+  // Don't restore locks already recorded as lost. The client has not learned of the loss yet, and others may have held
+  // them since.
   std::set<decltype(KeyOf(pb::LockOwnerState()))> lost;
   for (const pb::LockOwnerState& lock : opened->lost_locks) lost.insert(KeyOf(lock));
   const bool limited = opened->rights && (opened->rights->squash() || opened->rights->root());
@@ -257,7 +264,8 @@ Task<void> LockOps::AwaitChecks() {
 
 void LockOps::Reclaim(SessionId session, const pb::LockOwnerState& lock) {
   Result<LockRange> span = SpanOf(lock.range());
-  // The keeper's list comes with RETURN_LOCKS; and no other session has locks there.
+  // Skip a file whose locks are delegated. That client sends its list with RETURN_LOCKS, and no other session has locks
+  // there.
   if (!span || KeeperOf(InodeId(lock.inode()))) return;
   LockOwner owner{session, lock.owner()};
   Status taken = table_.Reclaim(InodeId(lock.inode()), lock.flock(), owner, *span);
@@ -266,7 +274,7 @@ void LockOps::Reclaim(SessionId session, const pb::LockOwnerState& lock) {
 
 void LockOps::Lose(SessionId id, const pb::LockOwnerState& lock, const Error& why) {
   LogWarning("session {:x} has lost a lock on inode {}: {}", id.value, lock.inode(), ToString(why));
-  // Its client forgets the whole range, and would never unlock what is left of it.
+  // Unlock the whole range. The client forgets the lost lock, and would never release a part of it that was left.
   if (const Result<LockRange> span = SpanOf(lock.range()))
     table_.Unlock(InodeId(lock.inode()), lock.flock(), {id, lock.owner()}, *span);
   if (Session* session = sessions_.Find(id)) session->lost_locks.push_back(lock);
@@ -278,7 +286,7 @@ Task<void> LockOps::ReclaimPermitted(SessionId session, std::vector<pb::LockOwne
     Result<TxnId> checked = co_await driver_.Execute(check);
     if (!checked) {
       Lose(session, lock, checked.error());
-    } else if (sessions_.Find(session)) {  // else nobody would take it away again
+    } else if (sessions_.Find(session)) {  // a lock of an ended session would never be released
       Reclaim(session, lock);
     }
   }
@@ -286,7 +294,7 @@ Task<void> LockOps::ReclaimPermitted(SessionId session, std::vector<pb::LockOwne
   background_.Changed();
 }
 
-// A request may come to wait after Stop.
+// Keep cancelling lock waits during a shutdown, since a request may start to wait after Stop was called.
 void LockOps::Tick() {
   if (background_.stopping()) table_.CancelAll();
 }

@@ -1,4 +1,4 @@
-// GET_LOCK, SET_LOCK and RETURN_LOCKS.
+// Handles the file lock requests GET_LOCK, SET_LOCK and RETURN_LOCKS.
 #pragma once
 
 #include <set>
@@ -18,12 +18,13 @@ namespace shoal::meta {
 class Leases;
 class Sessions;
 
-// Methods for file locks over a LockTable. After a restart new locks are given only when every session from before has
-// told which it holds, or has ended.
+// Handles file lock requests, using a LockTable. After a restart, new locks are granted only when each earlier session
+// has reported its locks or has ended.
 //
-// A session that has a file's exclusive lease, and alone has locks there, may keep them (client/cache/locks.h). The
-// table is outdated then, so another session's request first recalls that lease; and the session is not ended before
-// its client has stopped granting them. Namespace thread; owner: Core.
+// A file's locks may be delegated to a session that has its exclusive lease and is the only one with locks on it. That
+// client, the keeper, then grants them locally (client/cache/locks.h), and the table is outdated. So another session's
+// request first recalls the lease, and the keeper's session is not forcibly ended while it may still grant locks.
+// Namespace thread; owner: Core.
 class LockOps final : public Component, CoreContext {
  public:
   LockOps(const CoreContext& context, Sessions& sessions, Leases& leases)
@@ -34,15 +35,16 @@ class LockOps final : public Component, CoreContext {
   void Register() override;
   void SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed);
   void SessionEnded(SessionId session);
-  // The session keeps no file's locks any more: its next SessionOpened tells them all.
+  // Ends all delegations of file locks to the session. Its next SessionOpened must then report all its locks.
   void EndKeeping(SessionId session);
-  // Ends when the locks that resumed sessions have told are theirs, or among their lost ones.
+  // Waits until the locks that reconnected clients have claimed are checked, and either restored or recorded as lost.
   Task<void> AwaitChecks();
-  // For people: ends when the table has all locks of the file (none: of all files), or a keeper is overdue.
+  // Waits until no client has the file's locks delegated to it (any file's, if `inode` is none), so that a listing is
+  // complete. Gives up after two seconds.
   Task<void> AwaitKeepers(InodeId inode);
   bool IsKept(InodeId inode) const { return keepers_.contains(inode); }
   Task<Status> Start() override;
-  // Ends all waits (the metaserver stops).
+  // Ends all waits, because the metaserver is stopping.
   void Interrupt() override;
   Task<void> Stop() override { return background_.Stop(); }
   LockTable& table() { return table_; }
@@ -53,17 +55,18 @@ class LockOps final : public Component, CoreContext {
   Task<Result<TxnId>> ReturnLocks(CallInfo info, const pb::ReturnLocksRequest& request,
                                   pb::ReturnLocksResponse& response);
   Task<Status> Take(CallInfo info, const pb::SetLockRequest& request, LockRange span);
-  // Who keeps the file's locks; none: nobody does.
+  // Returns the session to which the file's locks are delegated, or none.
   SessionId KeeperOf(InodeId inode) const;
   bool MayKeep(SessionId session, InodeId inode);
-  // Ends when the table has all locks of the file, or this session keeps them.
+  // Waits until the table has all locks of the file, recalling a delegation to another session if there is one. A
+  // delegation to `session` stays.
   Task<Status> AwaitTable(SessionId session, InodeId inode, SteadyTime deadline);
   void Tick();
   bool Reclaiming() const;
   Task<Status> WaitForReclaims(SteadyTime deadline);
   void Reclaim(SessionId session, const pb::LockOwnerState& lock);
   void Lose(SessionId session, const pb::LockOwnerState& lock, const Error& why);
-  // Those that a user of a client key may have.
+  // Restores those of `locks` that the session's restricted client key allows, and records the others as lost.
   Task<void> ReclaimPermitted(SessionId session, std::vector<pb::LockOwnerState> locks);
 
   Sessions& sessions_;
@@ -71,11 +74,13 @@ class LockOps final : public Component, CoreContext {
 
   Background background_;
   LockTable table_;
-  int checking_ = 0;  // sessions in ReclaimPermitted
-  int listing_ = 0;   // calls of AwaitKeepers
+  int checking_ = 0;  // the number of running ReclaimPermitted tasks
+  int listing_ = 0;   // the number of running AwaitKeepers calls
   std::unordered_map<InodeId, SessionId> keepers_;
-  std::multiset<std::pair<SessionId, uint64_t>> coming_;  // waits that are not in the table yet
-  std::set<std::pair<SessionId, uint64_t>> cancelled_;    // before they got there
+  // Lock requests, by session and wait id, that have arrived but are not in the table yet.
+  std::multiset<std::pair<SessionId, uint64_t>> coming_;
+  // Lock requests, by session and wait id, that were cancelled before they reached the table.
+  std::set<std::pair<SessionId, uint64_t>> cancelled_;
 };
 
 }  // namespace shoal::meta

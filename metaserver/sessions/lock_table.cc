@@ -41,7 +41,7 @@ Status LockTable::Lock(InodeId inode, bool flock, LockOwner owner, const LockRan
   lockers_.insert(owner.session);
   LockSet& locks = files_[inode].Of(flock);
   const auto old = locks.all().find({owner, 0});
-  // A change of kind gives the old lock up first.
+  // Converting a flock between shared and exclusive releases the old lock first, as Linux does.
   bool freed = flock && old != locks.all().end() && old->second.exclusive != span.exclusive;
   if (freed) locks.Carve(owner, 0, LockRange::kEnd);
   const bool blocked = AnyBlocker(locks, owner, span).has_value();
@@ -138,7 +138,8 @@ LockTable::Wait LockTable::TakeWait(uint64_t number) {
   return wait;
 }
 
-// Owners that wait for `owner`, in any number of steps, must not hold what it asks for.
+// Returns true if making `owner` wait for `span` would deadlock: a holder of a conflicting lock is itself waiting,
+// directly or through other owners, for a lock that `owner` holds.
 bool LockTable::WouldDeadlock(InodeId inode, LockOwner owner, const LockRange& span) const {
   std::set<LockOwner> seen;
   std::vector<LockOwner> open;
@@ -161,7 +162,8 @@ bool LockTable::WouldDeadlock(InodeId inode, LockOwner owner, const LockRange& s
 
 void LockTable::Serve(InodeId inode) {
   File& file = files_.at(inode);
-  std::optional<HeldLock> blocker;  // of the wait before: as a rule it blocks the next one, too
+  // The lock that blocked the previous waiter. It usually blocks the next waiter too, so it is tested first.
+  std::optional<HeldLock> blocker;
   bool of_flock = false;
   for (auto it = file.waits.begin(); it != file.waits.end();) {
     const auto [number, next] = *it++;
@@ -174,7 +176,8 @@ void LockTable::Serve(InodeId inode) {
     lockers_.insert(wait.owner.session);
     if (file.Of(wait.flock).Take(wait.owner, Covered(wait.flock, wait.span))) it = file.waits.begin();
   }
-  if (file.ranges.all().empty() && file.flocks.all().empty()) files_.erase(inode);  // so nobody waits
+  // Forget a file that has no locks left. Such a file has no waiters either.
+  if (file.ranges.all().empty() && file.flocks.all().empty()) files_.erase(inode);
 }
 
 bool LockTable::EndWaits(SessionId session, uint64_t first_id, uint64_t last_id, const Error& why) {
@@ -185,7 +188,8 @@ bool LockTable::EndWaits(SessionId session, uint64_t first_id, uint64_t last_id,
   return !numbers.empty();
 }
 
-// A request that was sent again waits more than once.
+// Cancels all waits with this id. There can be several, because a client that resends a lock request waits once for
+// each copy.
 bool LockTable::Cancel(SessionId session, uint64_t wait_id) {
   return EndWaits(session, wait_id, wait_id, {ErrorCode::kInterrupted, "the wait for the lock was cancelled"});
 }

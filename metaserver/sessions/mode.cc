@@ -16,12 +16,17 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kLookEvery = 1s;
-constexpr Duration kWriteOutTime = 600s;               // a client gives up what it can't write out before
-constexpr uint64_t kLargestPart = 8;                   // of a small disk no more than an eighth is kept in reserve
-constexpr uint64_t kMetadataInodes = 64;               // LevelDB makes files before it deletes others
-constexpr std::chrono::nanoseconds kKeyWarning = 60s;  // in which a client writes out what it has gathered
+// How long to wait for a client to flush its buffered writes and acknowledge a change of mode. If the client can't
+// flush them, it gives up on them sooner than this.
+constexpr Duration kWriteOutTime = 600s;
+constexpr uint64_t kLargestPart = 8;  // reserve at most 1/8 of a small disk's bytes and inodes
+// Free inodes to keep in reserve, since LevelDB creates new files before it deletes old ones.
+constexpr uint64_t kMetadataInodes = 64;
+// A client must stop buffering writes this long before its key expires, so that it has time to flush them.
+constexpr std::chrono::nanoseconds kKeyWarning = 60s;
 
-// What a client has gathered when its key expires is lost.
+// Returns true if the client's key expires within kKeyWarning, or has expired. The client must then stop buffering,
+// because writes that are still buffered when its key expires are lost.
 bool KeyEndsSoon(const Connection& client, int64_t now_ns) {
   const pb::ClientRights* rights = client.rights();
   return rights && rights->until_ns() != 0 && rights->until_ns() - kKeyWarning.count() < now_ns;
@@ -77,7 +82,7 @@ void Mode::Interrupt() {
   progress_.WakeAll();
 }
 
-// ---- the rule ----
+// ---- what the current mode allows ----
 
 Status Mode::Allows(pb::Method method) const {
   if (!read_only() || !HasTrait(method, kChanges)) return {};
@@ -226,7 +231,8 @@ Task<void> Mode::Tell(SessionId id, std::shared_ptr<Connection> connection) {
   const uint64_t change = change_;
   PendingReply pending = connection->Call(pb::SET_MODE, notice, Payload(), kWriteOutTime);
   Result<Reply> reply = co_await pending;
-  // A client whose connection is lost comes back, and is told again, or its session ends.
+  // If the call failed, don't retry it here. A client that lost its connection is sent the mode again when it
+  // reconnects, or else its session ends.
   const bool over = reply || reply.error().code == ErrorCode::kUnknownMethod;
   if (!over) progress_.WakeAll();
   if (!over || change != change_ || !sessions_.Find(id)) co_return;
@@ -271,7 +277,8 @@ Task<Result<TxnId>> Mode::Set(CallInfo info, const pb::SetModeRequest& request, 
     CO_TRY_ASSIGN(txn, co_await Keep(&info, &request));
   }
   const SteadyTime until = std::min<SteadyTime>(info.deadline, Now() + std::chrono::milliseconds(request.wait_ms()));
-  // A client refuses writes to its open files until it is told. One without a connection may never come back.
+  // A client refuses writes to its open files until it learns that read-only mode has ended, so wait for the clients to
+  // acknowledge that. Don't wait for a disconnected client, which may never come back.
   std::vector<SessionId> untold;
   if (request.mode() == pb::MODE_NORMAL) {
     for (const auto& [id, session] : sessions_.all()) untold.push_back(id);

@@ -22,10 +22,15 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kTick = 500ms;
-constexpr Duration kJitterOfEach = 200us, kMostJitter = 4s;  // about what a handshake and an OPEN_SESSION take
-const size_t kEndedInSlice = TestCap<size_t>(16);            // each deletes all its slots
+// Clients spread their reconnects over kJitterOfEach per session, up to kMostJitter. kJitterOfEach is about the time
+// that the metaserver needs for one handshake and OPEN_SESSION.
+constexpr Duration kJitterOfEach = 200us, kMostJitter = 4s;
+// How many expired sessions begin to end before other work gets to run. It is small because ending a session deletes a
+// record for each of its request slots.
+const size_t kEndedInSlice = TestCap<size_t>(16);
 const size_t kFlagsInBatch = TestCap<size_t>(512);
-constexpr uint32_t kClaimedOpen = 1 << 8;  // in Session::permitted, beside the bits of access
+// A flag in Session::permitted, above the access bits: the client reported the file as already open when it connected.
+constexpr uint32_t kClaimedOpen = 1 << 8;
 
 uint32_t PermittedBits(const Session* session, InodeId inode) {
   if (!session) return 0;
@@ -71,7 +76,9 @@ Task<Status> Sessions::LoadSessions() {
     Session* session = Add(SessionId(found.key.number(0)), record);
     session->resumed = false;
     session->leases_void = record.leases_void();
-    session->ends_after = Now() + kLockDelegationTerm;  // its client may not have noticed the restart
+    // The client may not have noticed the restart, and may still be granting file locks that were delegated to it. So
+    // don't end its session before that delegation has expired.
+    session->ends_after = Now() + kLockDelegationTerm;
     ++unresumed_;
     for (const auto& loaded : on_loaded_) loaded(session->id);
     return {};
@@ -94,7 +101,7 @@ std::chrono::milliseconds Sessions::ReconnectJitter() const {
 
 Duration Sessions::TickPause() const { return std::min(kTick, env_.options.session_timeout / 4); }
 
-// Since the last tick.
+// Returns how long this thread has been stalled since the last Tick: the elapsed time beyond two tick intervals.
 Duration Sessions::Stall(SteadyTime now) const {
   return ticked_ == SteadyTime{} ? Duration{0} : std::max<Duration>(now - ticked_ - 2 * TickPause(), {});
 }
@@ -179,7 +186,8 @@ bool Sessions::ClaimsAsAnyUser(SessionId id, InodeId inode) const {
 Status Sessions::CheckOpened(const pb::Caller& caller, InodeId id, const pb::InodeRecord& inode,
                              uint32_t wanted) const {
   const SessionId session(caller.session());
-  // Opens in snapshots are not counted.
+  // Opens of files in snapshots are not tracked. So check the permission again if the caller's user is set by its
+  // client key, and trust any other caller.
   if (caller.snapshot()) return caller.squashed() ? CheckAccess(caller, inode, wanted) : Status();
   const bool goes_on = caller.squashed() ? caller.uid() == inode.uid() || (Permitted(session, id) & wanted) == wanted
                                          : IsOpen(session, id);
@@ -211,17 +219,18 @@ void Sessions::Changed(const RecordChange& change) {
 void Sessions::CheckOrphans() {
   if (unresumed_ > 0 || file_system_.hand_in_above) return;
   if (orphans_.empty()) return;
-  std::vector<InodeId> orphans(orphans_.begin(), orphans_.end());  // reaping changes the set
+  std::vector<InodeId> orphans(orphans_.begin(), orphans_.end());  // a copy, since deleting an orphan changes the set
   driver_.Spawn(ReapOrphans(std::move(orphans)));
 }
 
-// One after the other, however many there are: others are served between them.
+// Deletes the given orphans (files without a name) that are no longer open. There may be many, so it deletes one at a
+// time, and lets other requests run in between.
 Task<void> Sessions::ReapOrphans(std::vector<InodeId> orphans) {
   for (InodeId inode : orphans) {
     if (driver_.stopping()) co_return;
     if (!orphans_.contains(inode) || table_.IsOpen(inode)) continue;
     if (busy_.Contains(inode)) {
-      driver_.Spawn(ReapOrphan(inode));  // that may take long
+      driver_.Spawn(ReapOrphan(inode));  // in the background, since the inode may stay busy for long
       continue;
     }
     co_await ReapOrphan(inode);
@@ -263,13 +272,15 @@ Task<Result<TxnId>> Sessions::Create(const pb::OpenSessionRequest& request, uint
     view.OnApplied([this, id = *id, copy = *record](TxnId) { Add(id, copy); });
     return {};
   };
-  // Durable before the client hears of it: after a power cut it resumes, and hands in what was lost.
+  // Make the session durable before the client learns of it. After a power cut the client must be able to resume the
+  // session, to replay the changes that the metaserver lost.
   Result<TxnId> done = co_await driver_.Execute(run, CommitLevel::kDurable);
   if (done) Note(EventKind::kSessionOpened, *id, request.name(), fmt::format("session {:x} opened", id->value));
   co_return done;
 }
 
-// Commands come and go: only the log has them.
+// Records that a session was opened or closed. Sessions of `shoal` commands are short and frequent, so they go only
+// into the log, not into the event journal.
 void Sessions::Note(EventKind kind, SessionId id, const std::string& client, const std::string& what) {
   std::string text = what + ": " + client;
   if (IsCommandName(client)) {
@@ -345,7 +356,8 @@ Task<void> Sessions::EndExpired(SessionId id, std::string why) {
   if (const Session* session = Find(id); session && Now() < session->ends_after)
     co_await env_.loop.Sleep(session->ends_after - Now());
   Result<TxnId> ended = co_await End(id, true, std::move(why));
-  // That the file system is read-only was logged once. Each tick tries again.
+  // Don't log kReadOnly: it was logged once when the file system became read-only, and it would recur here, since each
+  // Tick retries ending the session.
   if (!ended && ended.error().code != ErrorCode::kCancelled && ended.error().code != ErrorCode::kReadOnly)
     LogError("closing session {:x} failed: {}", id.value, ToString(ended.error()));
 }
@@ -372,12 +384,13 @@ Task<Result<TxnId>> Sessions::End(SessionId id, bool lapsed, std::string why) {
     view.OnApplied([this, id](TxnId) { Remove(id); });
     return {};
   };
-  // What others may do now (write its chunks) must not be undone by a power cut.
+  // Once the session has ended, other clients may write the chunks that it was writing. So wait until the end is
+  // durable, and a power cut can't bring the session back.
   Result<TxnId> done = co_await driver_.Execute(run, CommitLevel::kDurable);
   if (done) {
     for (const auto& ended : on_ended_) ended(id);
   } else if (Session* left = Find(id)) {
-    left->ending = false;  // it goes on, or a later tick tries again
+    left->ending = false;  // the session stays alive; if it has expired, a later Tick tries again
   }
   co_return done;
 }

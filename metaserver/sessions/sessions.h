@@ -1,4 +1,4 @@
-// Sessions: how long the metaserver knows a client, and keeps the files that it has open.
+// Sessions: creates and ends client sessions, and keeps deleted files for as long as a session has them open.
 #pragma once
 
 #include <functional>
@@ -22,104 +22,134 @@
 
 namespace shoal::meta {
 
-// All sessions. A session is persistent (SessionRecord); its opens are told again by the client when it resumes.
-// Without a sign of life for the session timeout it ends: its opens, locks and grants go, and it is remembered as
-// lapsed: writes of it may still be on their way. Time in which this thread was stalled does not count, and after a
-// restart the timeout begins when the last other session has resumed. Owner: Core; namespace thread.
+// Manages the lifetime of all client sessions. A session survives a metaserver restart (SessionRecord). Its list of
+// open files does not, so the client reports them again when it reconnects.
+//
+// A session expires if its client is silent for the session timeout, and loses its open files, locks and permissions to
+// write chunks. Its id is remembered as "lapsed", because writes from that client may still be in flight. Time during
+// which this thread was stalled does not count towards the timeout. After a restart, the timeout of the clients that
+// are still absent starts over whenever another client reconnects. Owner: Core; namespace thread.
 class Sessions final : public Component, public RecordWatcher, CoreContext {
  public:
   Sessions(const CoreContext& context, SessionTable& table);
   ~Sessions() override;
   void Register() override;
-  // Reads the sessions and orphans of before the restart, starts the expiry timer.
+  // Loads the stored sessions and the orphans (deleted files that were still open), and starts the timer that expires
+  // sessions.
   Task<Status> Load();
   void Interrupt() override { timer_.reset(); }
-  // Called at the instant when a session has left the table.
+  // Registers a callback that runs as soon as an ending session has been removed from memory, which is before its end
+  // is durable.
   void OnGone(std::function<void(SessionId)> callback) { on_gone_.push_back(std::move(callback)); }
-  // Called by Load for each session from before the start. All other components have started by then.
+  // Registers a callback that Load runs for each session that has survived a metaserver restart. All other components
+  // have started by then.
   void OnLoaded(std::function<void(SessionId)> callback) { on_loaded_.push_back(std::move(callback)); }
-  // Called when one from before the start has resumed.
+  // Registers a callback that runs when a session's client reconnects for the first time since the metaserver started.
   void OnBack(std::function<void(SessionId)> callback) { on_back_.push_back(std::move(callback)); }
-  // Called when that is durable: others may have what was the session's.
+  // Registers a callback that runs once a session's end is durable. From then on, other clients may be given the
+  // session's locks and leases.
   void OnEnded(std::function<void(SessionId)> callback) { on_ended_.push_back(std::move(callback)); }
-  // Awaited before a session's leases end without a word: when it lapses, or is not back in time after a restart.
+  // Sets the callback that is awaited before a client loses its cache leases without having returned them. That happens
+  // when its session expires or is evicted, and when it does not reconnect in time after a metaserver restart.
   void OnLapsing(std::function<Task<void>(SessionId)> callback) { on_lapsing_ = std::move(callback); }
-  // Called when one no longer has a file open for writing, at the latest with its last close.
+  // Registers a callback that runs when a session no longer has a file open for writing. It also runs on the session's
+  // last close of any file.
   void OnClosed(std::function<void(SessionId, InodeId)> callback) { on_closed_.push_back(std::move(callback)); }
   // Called periodically, to update gauges.
   void OnTick(std::function<void()> callback) { on_tick_ = std::move(callback); }
 
-  // A live session or null.
+  // Returns the live session with this id, or null.
   Session* Find(SessionId id) const { return table_.Find(id); }
   Session* FindClient(const std::string& client_uuid);
   Status CheckGeneration(const pb::Caller& caller) const { return table_.CheckGeneration(caller); }
-  // It ended without a word. One that its client closed had nothing left on its way.
+  // Returns true if the session expired or was evicted, so that writes from its client may still be in flight. A
+  // session that its client closed has no such writes, and gives false.
   bool Lapsed(SessionId id) const { return lapsed_.contains(id); }
-  // Its client was not heard of since a restart, or only after others might have its leases.
+  // Returns true if the session's client has not reconnected since the metaserver restarted, or reconnected so late
+  // that its cache leases may have gone to other clients.
   bool IsLate(SessionId id) const {
     const Session* session = Find(id);
     return session && (!session->resumed || session->was_late);
   }
   bool AreAllBack() const { return unresumed_ == 0; }
   const SessionTable::Map& all() const { return table_.all(); }
-  // Over so much time clients spread their attempts to reconnect.
+  // Returns the period over which clients should spread their attempts to reconnect. It grows with the number of
+  // sessions.
   std::chrono::milliseconds ReconnectJitter() const;
-  // A clock for judging clients: it stands still while this thread is stalled, and could not hear them.
+  // Returns the time on a clock that stops while this thread is stalled. Use it for clients' timeouts, since the
+  // metaserver can't receive their messages during a stall.
   SteadyTime Running() const;
 
-  // Durable when it returns. `brief_trust`: as in the SessionRecord.
+  // Creates a session, stores its id in `*id`, and returns once the session is durable. `brief_trust` says that the
+  // client stops using its caches after a few seconds without a reply from the metaserver.
   Task<Result<TxnId>> Create(const pb::OpenSessionRequest& request, uint32_t client_key, bool brief_trust,
                              SessionId* id);
-  // Its client is back.
+  // Notes that the session's client has reconnected.
   void Resume(Session& session);
-  // Makes their records say what is known here.
+  // Durably saves `leases_void`, `brief_trust` and `hand_in_failed_txn` of these sessions in their SessionRecords. A
+  // failure is only logged.
   Task<void> KeepFlags(std::vector<SessionId> ids);
-  // Who calls it has set Session::ending. Durable when it returns.
+  // Ends the session, and returns once that is durable. `lapsed` means that the client did not close the session
+  // itself. Requires that the caller has set Session::ending.
   Task<Result<TxnId>> End(SessionId id, bool lapsed, std::string why);
 
-  // Any session has it open, or may have (one that has not resumed yet after a restart).
+  // Returns true if a session has the inode open. After a metaserver restart, returns true for every inode until all
+  // clients have reconnected or expired, and have replayed any changes that the metaserver lost.
   bool MayBeOpen(InodeId inode) const;
   bool IsOpen(SessionId session, InodeId inode) const;
-  // It is certain that no other session has the file open, as far as they have reported their opens.
+  // Returns true if session `id` is live and no other session has reported the file as open. Returns false while any
+  // client has yet to reconnect after a metaserver restart.
   bool IsOnlyUser(SessionId id, InodeId inode) const {
     const Session* session = Find(id);
     return session && AreAllBack() && !table_.IsOpenElsewhere(*session, inode);
   }
-  // As those of SessionTable.
+  // SetRunning records whether the session's client may be executing the file as a program. OtherRunners returns the
+  // other sessions whose clients may be.
   void SetRunning(SessionId session, InodeId inode, bool running) { table_.SetRunning(session, inode, running); }
   std::vector<SessionId> OtherRunners(SessionId session, InodeId inode) const {
     return table_.OtherRunners(session, inode);
   }
-  // `access`: as was permitted, where that has to be known (Session::permitted).
+  // Counts one more open of the inode by the session. `access`, if nonzero, holds the permission bits granted to this
+  // open, which CheckOpened consults later.
   void AddOpen(SessionId session, InodeId inode, uint32_t access = 0) { table_.AddOpen(session, inode, access); }
   uint32_t Permitted(SessionId session, InodeId inode) const;
-  // Counts an open that a client reports with its session, and that this metaserver has not permitted itself.
+  // Counts a file that a client reports as already open when it connects. This metaserver has not checked the
+  // permissions of that open.
   void AddClaimedOpen(SessionId session, InodeId inode);
-  // Whether the session has such an open, and a key that squashes only root. Its client could open the file as any
-  // other user, so the claim is believed as far as one of those has the permission.
+  // Returns true if the session's client reported the file as already open when it connected (AddClaimedOpen), and its
+  // key lets it act as any user except root. Such a client could open the file as any of those users, so CheckOpened
+  // allows whatever access one of them would have.
   bool ClaimsAsAnyUser(SessionId session, InodeId inode) const;
-  // Whether the caller may go on with what it has opened; others need the permission now. What a user of a client key
-  // has opened is only what this metaserver has permitted. After a restart that is forgotten: then he needs the
-  // permission again, or must be the owner, who could give it to himself; but see ClaimsAsAnyUser.
+  // Checks that the caller may access the file as `wanted`. A caller whose session has the file open passes; any other
+  // needs the file permission now.
+  //
+  // The rule is stricter for a "squashed" caller, whose user is set by its client key. Its open counts only for the
+  // access that this metaserver granted, and a restart forgets that. The caller then needs the permission again, unless
+  // it is the file's owner, who could grant it anyway, or ClaimsAsAnyUser applies.
   Status CheckOpened(const pb::Caller& caller, InodeId id, const pb::InodeRecord& inode, uint32_t wanted) const;
-  // The same for any access.
+  // Checks that the caller may read or write the file, by the rules of the overload above. Either access is enough.
   Status CheckOpened(const pb::Caller& caller, InodeId id, const pb::InodeRecord& inode) const;
-  // Inodes that lost their last name while open: each is reaped after its last close.
+  // Returns the number of orphans: inodes that lost their last name while open. Each is deleted after its last close.
   size_t orphans() const { return orphans_.size(); }
-  // The number of opens ended. Schedules reaping of an orphan whose last open it was.
+  // Closes `count` of the session's opens of the inode. If that was the last open of a file that has no name left,
+  // starts deleting the file.
   void Release(Session& session, InodeId inode, uint32_t count = 1);
-  // The session has closed the file for writing, though it may still read it.
+  // Runs the OnClosed callbacks. Call when the session no longer has the file open for writing, though it may still
+  // read it.
   void EndWriting(SessionId session, InodeId inode) const {
     for (const auto& closed : on_closed_) closed(session, inode);
   }
-  // Ends a session that stands in the way of others. Its connection is closed at once, so that its client notices.
+  // Forcibly ends a session, such as one that blocks other clients. Closes its connection at once, so that its client
+  // notices, and ends the session in the background.
   void Evict(SessionId id, const std::string& why);
-  // From now on others may change what those sessions have leases on that are not back after a restart: these count no
-  // more, after the next restart neither. That is durable when it returns.
+  // Invalidates the cache leases of the clients that have not reconnected since the metaserver restarted, so that
+  // others may change those inodes. Saves this durably before it returns, so that the leases also stay invalid after
+  // another restart.
   Task<void> VoidLeases();
-  // Runs the callback of OnLapsing for those sessions. To be awaited before other clients are served.
+  // Awaits the OnLapsing callback for each session whose client did not reconnect in time after a metaserver restart.
+  // Await this before serving other clients.
   Task<void> GiveUpAbsent();
-  // Reaps what nobody can have open any more.
+  // Starts deleting the files that have no name left and that no session can have open any more.
   void CheckOrphans();
 
  private:
@@ -145,9 +175,9 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   std::unordered_set<InodeId> orphans_;
   std::unordered_multimap<std::string, SessionId> by_client_;
   size_t unresumed_ = 0;
-  SteadyTime last_back_{};  // when one from before the start last resumed
+  SteadyTime last_back_{};  // when a client last reconnected for the first time since the metaserver started
   SteadyTime ticked_{};
-  Duration stalled_{};  // in all, until the last tick
+  Duration stalled_{};  // total time for which this thread was stalled, up to the last Tick
   std::unique_ptr<EventLoop::Timer> timer_;
   Gauge& sessions_gauge_;
   Gauge& orphans_gauge_;

@@ -8,8 +8,8 @@
 namespace shoal::meta {
 namespace {
 
-// The time limit of the DRAIN step, in which clients flush and stop buffering. It bounds how long an unresponsive
-// client keeps the others from buffering.
+// A client that is told to flush and stop buffering (DRAIN) resumes buffering by itself after this time. That bounds
+// how long an unresponsive client keeps the others from buffering.
 constexpr Duration kDrainLimit = 5s;
 constexpr Duration kHoldLimit = 1s;
 // After this many failed attempts to pause writers, the pause's time limit grows by another kHoldLimit, in case writes

@@ -15,10 +15,10 @@ namespace shoal::meta {
 // HOLD: they block new writes, commit those under way, and give up their write grants. They resume by themselves after
 // a time limit; if the snapshot's operation has not run by then, both steps are repeated.
 //
-// A client without exclusive leases and write grants is not asked. For a client with few, PauseScope checks whether it
-// can change the directories, and it is skipped if not. A client with many is asked at once, which is cheaper, and is
-// checked only if it does not answer promptly; it is then skipped, or asked again and told which files it need not
-// flush. Owner: AreaService; namespace thread.
+// A client without exclusive leases and write grants is normally not asked. For a client with few, PauseScope checks
+// whether it can change the directories, and it is skipped if not. A client with many is asked at once, which is
+// cheaper, and is checked only if it does not answer promptly; it is then skipped, or asked again and told which files
+// it need not flush. Owner: AreaService; namespace thread.
 class WritePause {
  public:
   // Why the snapshot of a directory is still waiting.

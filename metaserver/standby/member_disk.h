@@ -17,7 +17,7 @@ namespace shoal::meta::standby {
 
 // Carries out the disk actions that the replication Protocol requests. Log entries are normally appended on the event
 // loop, as that is one system call that does not wait; other work runs on background threads. Owner: the node. All
-// methods except Open, Stop and the destructor run on the loop.
+// public methods except Open, Stop and the destructor run on the loop.
 class MemberDisk {
  public:
   // Callbacks that run on the event loop, possibly from within a call to MemberDisk.

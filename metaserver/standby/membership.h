@@ -1,5 +1,5 @@
-// Makes a metaserver's data directory a member of a group with standbys. The calls block for seconds, so they must not
-// run on an event loop. On success they leave a member file.
+// Makes a metaserver's data directory a member of a group with standbys. The Become functions block for seconds, so
+// they must not run on an event loop. On success they leave a member file.
 #pragma once
 
 #include <string>

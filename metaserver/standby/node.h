@@ -36,7 +36,7 @@ struct Host {
 // primary, it has the metaserver serve requests from that database. A disk failure is fatal, and the other members go
 // on without this one. A damaged database is replaced by a copy of the primary's.
 //
-// Owned by MetaServer. Call all methods on the event loop, except Open, Stop and the destructor.
+// Owned by Roles. Call all methods on the event loop, except Open, Stop and the destructor.
 class Node {
  public:
   // Opens the node in the data directory, which must have the file that records its group membership. `context` and
@@ -45,10 +45,12 @@ class Node {
                                             Metrics& metrics, Host host);
   ~Node();
   void Start();
-  // Prepares for a planned shutdown, so that no other member waits for this one: a primary hands over, and a standby
-  // leaves the in-sync set. Returns within seconds.
+  // Prepares for a planned shutdown, so that no other member waits for this one: a primary hands over if a standby can
+  // take over, and a standby leaves the in-sync set. Does nothing if etcd is unavailable, or if only one of three or
+  // more members would stay in sync. Returns within seconds.
   Task<void> Leave();
-  // Ends all activity of the node, and asks the host to stop serving requests. Call Stop once the host has done so.
+  // Stops the node from taking part in the replication protocol, and asks the host to stop serving requests. Call Stop
+  // once the host has done so.
   void Halt();
   void Stop();
 
@@ -76,7 +78,7 @@ class Node {
   // Hands the primary role over to the standby `name`. Returns once this node has resigned, without waiting for the
   // takeover.
   Status SwitchTo(const std::string& name);
-  // Remove the standby `name`, or all standbys, from the group. Both return when etcd has recorded the change.
+  // Remove the standby `name`, or all standbys, from the group. Both wait up to 10 s for etcd to record the change.
   Task<Status> Remove(std::string name);
   Task<Status> RemoveAll();
   // Starts using the members' new addresses in `change`. If this node is or becomes the primary, it also writes them to

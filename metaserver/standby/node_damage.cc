@@ -65,7 +65,8 @@ bool Node::GiveWay(const std::string& why) {
   return true;
 }
 
-// Called at each tick. Hands over if this primary is damaged or nearly full, and logs the damage that standbys report.
+// Called at each tick. Tries to hand over if this primary is damaged, or has stopped serving because its disk is nearly
+// full. Also logs the damage that standbys report.
 void Node::TendDamage() {
   if (protocol_->serves() && !member().damage().empty()) {
     GiveWay("its metadata is damaged");

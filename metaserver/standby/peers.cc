@@ -13,7 +13,8 @@ constexpr Duration kDismissTime = 500ms;
 // How long requests may arrive only for another member before that is reported. Shorter than an election takes.
 constexpr Duration kMisaddressedTime = 1s;
 constexpr size_t kPartBytes = 1 << 20;
-// Messages to a peer are dropped beyond these limits, which are below what the receiver accepts (connection.cc).
+// Messages to a peer are dropped beyond these limits, which don't exceed those at which the receiver stops reading
+// (common/rpc/wire.cc).
 constexpr size_t kMaxQueuedBytes = 64 << 20, kMaxUnanswered = 2500;
 
 }  // namespace

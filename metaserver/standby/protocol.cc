@@ -121,8 +121,8 @@ bool Protocol::Copied(uint64_t term, std::optional<Position> state, BootTime now
   if (term != term_) return false;
   copying_ = false;
   if (!state || (same_history_ && *state < committed_ && On(Rule::kNoOlderCopy))) return false;
-  // Take a new run number (process id), so that the primary forgets this member's earlier acknowledgements, which may
-  // go beyond the copy.
+  // If the copy replaces a damaged database, take a new run number (process id), so that the primary forgets this
+  // member's earlier acknowledgements, which may go beyond the copy.
   if (std::exchange(damaged_, false)) ++run_;
   in_doubt_ = true;
   told_.reset();

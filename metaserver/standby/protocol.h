@@ -1,7 +1,7 @@
 // The replication protocol between metaservers, as a state machine without a clock, socket or disk of its own.
 //
 // One member (metaserver) is the **primary**. It alone answers clients, and copies each log entry (a "group" of
-// changes) to the others, the standbys. etcd keeps one small record, {term, primary, in_sync}, which is changed only by
+// changes) to the others, the standbys. etcd keeps one small record (Record, below), which is changed only by
 // compare-and-swap. It says who leads, and who has everything that was acknowledged. Each takeover begins a new
 // **term**.
 //

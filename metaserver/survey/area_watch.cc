@@ -53,7 +53,7 @@ Task<void> AreaWatch::FindPaths() {
   std::vector<InodeId> ids;
   for (const auto& [id, area] : areas_.all()) ids.push_back(id);
   const bool known = std::ranges::all_of(ids, [this](InodeId id) { return paths_.contains(id); });
-  // Skip the lookup while requests are held back after a metaserver restart, since it would have to wait with them.
+  // Skip the lookup if the known paths are recent, or while clients' requests are held back after a metaserver restart.
   if (ids.empty() || (known && Now() < next_paths_) || hand_in_.holding()) co_return;
   next_paths_ = Now() + kPathsEvery;
   const Result<std::vector<std::string>> found = co_await PathsOfFiles(driver_, store_, ids);

@@ -12,8 +12,8 @@
 
 namespace shoal::meta {
 
-// Reports on areas, the directories that have a trash, a quota or snapshots. Looks up their paths when an area is new,
-// and then once a minute. Does nothing while there are no areas.
+// Reports on the areas (directories) that have a trash, a quota or snapshots. Looks up their paths when an area is new,
+// and then once a minute.
 //
 // Owned by ChunkService. Runs on the namespace thread.
 class AreaWatch : ChunkContext {

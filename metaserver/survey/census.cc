@@ -19,14 +19,16 @@ constexpr size_t kMaxNamed = Losses::kNamed;
 const size_t kBadAtOnce = TestCap<size_t>(10'000);
 constexpr Duration kScanEvery = 5s;
 constexpr Duration kReportWaits = 3s, kStopNoticed = 100ms;
-// The least rest after a scan, in times its length: before one that is needed, and before one that only repeats it.
+// The minimum pause after a scan, as a multiple of that scan's duration: before a scan that is needed because something
+// changed, and before one that only refreshes the result.
 constexpr int kRestBeforeNeeded = 3, kRestBeforeRepeat = 20;
 
 }  // namespace
 
 Census::Census(const ChunkContext& context, ChunkMoments& moments, Counter& read)
     : ChunkContext(context), moments_(moments), read_(read), count_(context, moments, read), names_(context, [this] {
-        if (last_.found && last_.found->chunks_lost > 0) SetHealth(*last_.found);  // so that it names the file
+        // A file's path has been looked up, so rebuild the health message to include it.
+        if (last_.found && last_.found->chunks_lost > 0) SetHealth(*last_.found);
       }) {}
 
 Census::Situation Census::Present() const {
@@ -53,7 +55,8 @@ bool Census::MayHaveLosses() const {
 
 bool Census::IsLastCurrent() const {
   Situation now = Present();
-  // New damage shows in `reports`, and what has healed since takes no chunk out of reach.
+  // If the last scan found nothing lost, ignore a drop in the amount of damage, since healing makes no chunk
+  // unreadable. New damage is still noticed, because it changes `reports`.
   if (last_.found && last_.found->chunks_lost == 0) now.damage = std::max(now.damage, last_.situation.damage);
   return last_.found && last_.found->complete && last_.situation.HasServersOf(now) && last_.situation.HasLossesOf(now);
 }
@@ -62,7 +65,8 @@ void Census::Tick() {
   count_.Tick();
   const Duration rested = Now() - last_.at;
   if (scanning_ || rested < kRestBeforeNeeded * last_.took) return;
-  if (last_.took >= kReportWaits && rested >= kRestBeforeRepeat * last_.took) return StartScan();  // reports reuse it
+  // If scans are too slow for reports to wait for, reports reuse the last result. So refresh that from time to time.
+  if (last_.took >= kReportWaits && rested >= kRestBeforeRepeat * last_.took) return StartScan();
   if (!MayHaveLosses()) return;
   const Situation now = Present();
   const bool in_danger =
@@ -78,13 +82,14 @@ void Census::StartScan() {
   background_.Spawn(RunScan());
 }
 
-// It is given up when a server comes or goes: the next one finds something else.
+// Runs one scan for lost and unavailable chunks, and stores the result in `last_`. Abandons the scan if a server goes
+// down or returns, since its result would be outdated.
 Task<void> Census::RunScan() {
   Status status = co_await count_.CatchUp();
   const SteadyTime began = Now();
   Situation situation = Present();
   ++scans_;
-  LossScan::BadCopies bad;  // those of a failed disk are many
+  LossScan::BadCopies bad;  // a failed disk has very many, so yield while copying them
   for (auto next = damage_.bad.begin(); next != damage_.bad.end();) {
     bad.emplace_back(*next++);
     if (bad.size() % kBadAtOnce != 0) continue;
@@ -153,7 +158,9 @@ void Census::FillCopies(pb::Overview* out) const {
   if (known) out->set_crowded_chunks(static_cast<uint64_t>(std::max<int64_t>(0, count_.crowded())));
   if (!count_.totals_status())
     out->mutable_status()->set_not_known("not all chunks could be counted: " + count_.totals_status().error().message);
-  if (out->status().not_known().empty())  // only this count finds crowded parts
+  // Only the scan of all chunks finds erasure-coded chunks with too many parts in one place. So with erasure codes, the
+  // cluster's health is not known until that scan has ended.
+  if (out->status().not_known().empty())
     out->mutable_status()->set_not_known(WhyNotKnown({.chunks = !known && policies_.has_codes()}));
 }
 
@@ -177,7 +184,8 @@ void Census::SetHealth(const Found& found) {
 
 Task<Result<Census::Found>> Census::LookUntil(SteadyTime deadline) {
   const uint64_t wanted = scans_ + 1;
-  // Without this, a scan that outlasts every deadline would fail every caller.
+  // Accept the last scan if it was slow, is still current, and found no replicated chunk unavailable. Otherwise, where
+  // scans take longer than callers' deadlines, no caller would ever get a complete result.
   auto last_suffices = [this] {
     return last_.took >= kReportWaits && IsLastCurrent() &&
            last_.found->chunks_unavailable == last_.found->coded_unavailable;
@@ -189,7 +197,7 @@ Task<Result<Census::Found>> Census::LookUntil(SteadyTime deadline) {
     if (Now() >= deadline) {
       Found so_far;
       if (scan_) so_far = scan_->found();
-      so_far.complete = false;  // it may have begun before the call
+      so_far.complete = false;  // the running scan may have begun before this call
       co_return so_far;
     }
     auto timer = background_.loop().RunAfter(kStopNoticed, [this] { scan_ended_.WakeAll(); });

@@ -17,7 +17,8 @@ namespace {
 constexpr Duration kDataTimeout = 300s, kCheckTableTimeout = 10s;
 constexpr int kRounds = 6;
 constexpr Duration kRoundPause = 50ms;
-constexpr Duration kRecoveryTime = 60s;  // a recovery that waits for servers has given up by then
+// How long a check keeps waiting for a chunk's recovery. A recovery that waits for absent servers has given up by then.
+constexpr Duration kRecoveryTime = 60s;
 
 bool SameReplicas(const pb::ChunkRecord& a, const pb::ChunkRecord& b) {
   return a.version() == b.version() &&
@@ -56,10 +57,11 @@ Task<CheckOutcome> ChunkChecker::Check(ChunkId chunk, bool data) {
       const auto& replicas = PiecesOf(first.record);
       const bool none_left =
           std::ranges::all_of(replicas, [&](const auto& r) { return Found(outcome, InstanceId(r.instance())); });
-      if (none_left && !outcome.findings.empty()) co_return outcome;  // what should a recovery end with
+      // Every replica has been found bad or unreachable, so a recovery would have no source. Stop here.
+      if (none_left && !outcome.findings.empty()) co_return outcome;
       if (first.unfinished) {
         Task<Status> finish = Recover(chunk, first.record.version());
-        co_await finish;  // looked at again, whatever came of it
+        co_await finish;  // ignore the result: the next round reads the record again
       }
       if (std::chrono::steady_clock::now() < patience) round = 0;
       continue;
@@ -70,7 +72,8 @@ Task<CheckOutcome> ChunkChecker::Check(ChunkId chunk, bool data) {
     looked = co_await LookAt(chunk, &second);
     if (!looked || second.gone) co_return outcome;
     bool same = second.there && SameReplicas(first.record, second.record);
-    // After a power cut a replica may have to be recovered first, which its server has asked for.
+    // After a power cut, a replica may answer kNotReady until the recovery that its server has requested is done. Try
+    // again, except in the last round.
     bool unready = round + 1 < kRounds && std::ranges::any_of(copies, [](const Copy& c) {
                      return !c.answer && c.answer.error().code == ErrorCode::kNotReady;
                    });
@@ -192,7 +195,9 @@ void ChunkChecker::Judge(ChunkId chunk, uint32_t version, const std::vector<Copy
       case ErrorCode::kIo:
       case ErrorCode::kNoReplica:
         finding.what = why.code == ErrorCode::kNoReplica ? ScrubVerdict::kMissing : ScrubVerdict::kBad;
-        // As in a report: no raise makes it good. Whether more than places are bad, its server says in the recovery.
+        // Report the replica as bad for every version (~0u), so that a later version of the chunk does not clear the
+        // report. kCorrupt is taken to mean that only some blocks are bad; if it is worse, the chunkserver says so
+        // during the recovery.
         if (why.code == ErrorCode::kCorrupt) {
           bad_.Add(chunk, instance, ~0u, true);
         } else {

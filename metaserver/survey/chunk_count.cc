@@ -114,8 +114,8 @@ Task<void> ChunkCount::Run() {
   counted_.WakeAll();
 }
 
-// Scans the chunks of `server`, and updates the tally for its new `state`. Leaves the tally unchanged if the server's
-// reachability changes during the scan.
+// Scans the chunks of `server`, and updates the counts in `tally_` for its new `state`. Leaves them unchanged if the
+// server's reachability changes during the scan.
 Task<Status> ChunkCount::Count(ServerId server, Absences::State state) {
   const Absences before = tally_.absences;
   next_ = tally_;

@@ -22,10 +22,9 @@ std::set<ServerId> LiveServers(const Chunkservers& servers);
 // chunk record, so chunk records are scanned, on a background thread, only in two cases:
 // - A server goes down, is declared gone for good, or returns. Then that server's chunks are scanned.
 // - A report needs the totals for the first time. Then all chunks are scanned. This is repeated after an error, when
-// the
-//   servers or racks have changed in a cluster with erasure codes, and often if the chunks are few.
-// The two kinds of scan run side by side, so that a report on a failed server need not wait for all chunks.
-// In memory only. Namespace thread; owner: Census.
+//   the servers or racks have changed in a cluster with erasure codes, and often if the chunks are few.
+// The two kinds of scan run side by side, so that a report on a failed server need not wait for all chunks. In memory
+// only. Namespace thread; owner: Census.
 class ChunkCount final : public RecordWatcher, ChunkContext {
  public:
   // Counts of the chunks on absent servers, and the server states that they assume. `sums` follows every change of a
@@ -54,7 +53,7 @@ class ChunkCount final : public RecordWatcher, ChunkContext {
   const Status& totals_status() const { return totals_status_; }  // how the last scan of all chunks ended
 
   const Tally& tally() const { return tally_; }
-  bool IsComplete() const;  // true if the tally is up to date on which servers are reachable
+  bool IsComplete() const;  // true if the counts are up to date on which servers are reachable
   // Returns true if the counts are up to date both on which servers are reachable and on which absent ones are expected
   // back.
   bool IsCurrent() const;
@@ -77,8 +76,8 @@ class ChunkCount final : public RecordWatcher, ChunkContext {
   };
 
   Absences Present() const;
-  // Returns a server whose state in `present` differs from that in the tally. With `reach`, ignores differences that
-  // are only in whether an absent server is expected back.
+  // Returns a server whose state in `present` differs from the state that the counts assume, so that its chunks must be
+  // rescanned. With `reach`, ignores differences that are only in whether an absent server is expected back.
   std::optional<ServerId> NextToCount(const Absences& present, bool reach) const;
   void ForgetIfQuicker(const Absences& present);
   void Start();
@@ -86,7 +85,8 @@ class ChunkCount final : public RecordWatcher, ChunkContext {
   Task<Status> Count(ServerId server, Absences::State state);
   void Remember(ChunkId chunk);
   bool AreFew() const;
-  // Returns a hash of the policies' number and the servers' properties that decide where parts may be placed.
+  // Returns a hash of the number of policies and of the server properties, such as racks, that decide where
+  // erasure-coded parts may be placed.
   size_t HashOfLayout() const;
   bool AreTotalsDue() const;
   Task<void> CountTotals();
@@ -95,8 +95,8 @@ class ChunkCount final : public RecordWatcher, ChunkContext {
   Counter& read_;
 
   Tally tally_;
-  // Set while one server's chunks are being scanned: the tally that will replace `tally_`. It already has that server's
-  // new state, and gets the scan's sums when the scan ends.
+  // Set while one server's chunks are being scanned: the counts that will replace `tally_`. They already assume that
+  // server's new state, and the scan's sums are added to them when it ends.
   std::optional<Tally> next_;
   std::set<ChunkId> doubtful_;
   bool doubtful_left_out_ = false;

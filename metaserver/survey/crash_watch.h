@@ -11,8 +11,8 @@
 namespace shoal::meta {
 
 // Detects crash loops from the event log, which survives a change of primary. The count of crashes is reset when a
-// warning has expired, the primary has stopped cleanly, or an operator has changed the standbys. Namespace thread;
-// owner: TopOps.
+// warning has expired, the primary has stopped cleanly, an operator has changed the standbys, or the clock was set
+// back. Namespace thread; owner: TopOps.
 class CrashWatch {
  public:
   // Returns one warning sentence for each current crash loop. `now_ns` is the wall-clock time.

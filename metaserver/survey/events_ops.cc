@@ -9,8 +9,8 @@
 namespace shoal::meta {
 namespace {
 
-const uint32_t kMaxAnswered = TestCap<uint32_t>(20'000, 50);  // of one answer
-constexpr size_t kMaxAnsweredBytes = 3 << 20;                 // which must fit into a message
+const uint32_t kMaxAnswered = TestCap<uint32_t>(20'000, 50);  // the most events in one reply
+constexpr size_t kMaxAnsweredBytes = 3 << 20;                 // limits a reply's events, which must fit in one message
 constexpr size_t kCopiedAtOnce = 2000;
 constexpr Duration kLongestEventWait = 60s;
 

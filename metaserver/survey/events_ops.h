@@ -1,4 +1,4 @@
-// EVENTS: what the journal has, and what comes to it.
+// The EVENTS request: reads the cluster's event journal, and can wait for new events.
 #pragma once
 
 #include "common/proto/events.pb.h"
@@ -8,12 +8,12 @@
 
 namespace shoal::meta {
 
-// Namespace thread; owner: Core.
+// Handles EVENTS requests. Namespace thread; owner: Core.
 class EventsOps final : public Component, CoreContext {
  public:
   explicit EventsOps(const CoreContext& context) : CoreContext(context) {}
   void Register() override;
-  // Ends those that wait for something to happen, once the driver is stopping.
+  // Wakes the requests that are waiting for a new event. Each then ends if it finds that the driver is stopping.
   Task<void> Stop() override;
 
  private:

@@ -16,7 +16,7 @@ namespace {
 
 const size_t kMaxSeen = TestCap<size_t>(1'000'000);
 constexpr size_t kPathBytesAhead = 1 << 20;
-const size_t kNamesForThread = TestCap<size_t>(64);  // fewer are not worth one
+const size_t kNamesForThread = TestCap<size_t>(64);  // each reading thread must get at least this many names
 
 }  // namespace
 
@@ -53,7 +53,7 @@ Status FileWalk::Step(WalkVisitor& visitor, size_t steps) {
       const Status listed = List(steps);
       ReadAhead();
       TRY(listed);
-      if (ahead_.empty()) break;  // only directories, which have used up the steps
+      if (ahead_.empty()) break;  // the listing found only directories, and has used up this call's steps
     } else if (held_) {
       TRY_ASSIGN(const bool more, held_->Step(visitor));
       held_may_repeat_ = held_->may_repeat();
@@ -66,7 +66,7 @@ Status FileWalk::Step(WalkVisitor& visitor, size_t steps) {
   return extents.status();
 }
 
-// path_ is its path.
+// Starts listing `directory`. Requires that `path_` holds its path.
 void FileWalk::Descend(InodeId directory) {
   directories_++;
   frames_.push_back({directory, path_.size(), Key(KeyKind::kDentry, directory.value)});
@@ -79,7 +79,7 @@ Status FileWalk::List(size_t steps) {
     untyped_.pop_back();
   }
   Cursor cursor(reader_);
-  bool positioned = false;  // at the last frame's bucket
+  bool positioned = false;  // whether `cursor` is at the innermost directory's next record
   for (size_t i = 0, bytes = 0; i < steps && bytes < kPathBytesAhead && !frames_.empty(); i++) {
     Frame& frame = frames_.back();
     path_.resize(frame.path);
@@ -138,7 +138,7 @@ Status FileWalk::Read(Named& named) const {
 
 Status FileWalk::ReadChunk(ChunkId chunk, pb::ChunkRecord* record) const {
   TRY_ASSIGN(const bool found, reader_.Find(ChunkKey(chunk), record));
-  if (!found) record->set_written(true);  // and without any copy
+  if (!found) record->set_written(true);  // the record is missing: report the chunk as having data but no replicas
   return {};
 }
 

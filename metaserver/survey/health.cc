@@ -32,12 +32,15 @@ namespace {
 
 constexpr uint64_t kNearlyFullPercent = 95;
 constexpr Duration kPurgeShown = 1h;
-constexpr uint64_t kHeardWithinMs = 1500;  // a standby that is silent for longer is down
+// A standby metaserver that has been silent for longer than this is reported as down, rather than as running but
+// unreachable.
+constexpr uint64_t kHeardWithinMs = 1500;
 constexpr std::string_view kMendImpaired = "mend the impaired chunkserver: shoal health SERVER_IMPAIRED";
 
 std::string Count(uint64_t n, std::string_view one) { return fmt::format("{} {}{}", n, one, n == 1 ? "" : "s"); }
 
-// ": /a, /b, ..." of the files concerned.
+// Returns a message suffix such as ": /a, /b (to list all: shoal fsck)", with up to three files whose state is
+// `safety`. Returns "" if `status` lists none.
 std::string SomeNames(const pb::ClusterStatusResponse& status, pb::Safety safety) {
   constexpr int kShown = 3;
   std::string names;
@@ -51,7 +54,7 @@ std::string SomeNames(const pb::ClusterStatusResponse& status, pb::Safety safety
   return names.empty() ? "" : names + " (to list all: shoal fsck)";
 }
 
-// Collects the checks of one look.
+// Collects the findings of one health check of the cluster. Take returns them with the most severe first.
 class Checks {
  public:
   void Add(std::string_view code, std::string text, std::string next = {}) {
@@ -73,7 +76,7 @@ class Checks {
   std::vector<pb::HealthCheck> all_;
 };
 
-// The servers of a status, by name.
+// Indexes the chunkservers of a status report by name, to handle servers that have the same name.
 class Namesakes {
  public:
   explicit Namesakes(const pb::ClusterStatusResponse& status) {
@@ -84,13 +87,14 @@ class Namesakes {
     }
   }
   std::string WordFor(uint32_t id, const std::string& name) const {
-    std::vector<std::string> names(UsesOf(name).count, name);  // those that can be mistaken for it
+    // The server names that a command could confuse with this server's name or number.
+    std::vector<std::string> names(UsesOf(name).count, name);
     for (std::string number = std::to_string(id); UsesOf(number).count > 0; number.insert(0, "0")) {
       if (number != name) names.push_back(number);
     }
     return ServerWord(id, name, names);
   }
-  // It is dead, and one that has new disks runs under its name.
+  // Returns true if `server` is not live while another server with the same name is, as after its disks were replaced.
   bool IsSuperseded(const pb::ServerStatus& server) const {
     return StateIn(server) != ServerState::kLive && UsesOf(server.name()).live;
   }
@@ -109,7 +113,8 @@ class Namesakes {
 
 bool HasHungDisk(const pb::ServerStatus& server) { return DisksIn(server, DiskCondition::kHung) > 0; }
 
-// "start a, b again", of the servers that are down; else what to do if none is.
+// Returns the advice "start a, b again" for the chunkservers that are down and that a restart can help. If there are
+// none, returns advice about a hung disk or a slow or unreachable server, if there is one, or else `otherwise`.
 std::string StartAgain(const pb::ClusterStatusResponse& status, std::string_view otherwise = {}) {
   const Namesakes namesakes(status);
   std::vector<std::string> names;
@@ -127,7 +132,7 @@ bool HasFailed(const pb::ServerStatus& server) {
   return DisksOf(server) > 0 && DisksIn(server, DiskCondition::kFailed) == DisksOf(server);
 }
 
-// Enough chunkservers are live for a write, but too few of them have room.
+// Returns true if enough chunkservers are live for a write, but too few of them have free space.
 bool IsFull(const pb::ClusterStatusResponse& status) {
   uint32_t live = 0, full = 0;
   for (const auto& server : status.servers()) {
@@ -139,7 +144,7 @@ bool IsFull(const pb::ClusterStatusResponse& status) {
   return live >= needed && live - full < needed;
 }
 
-// The commands that open the port of HOST:PORT in a firewall.
+// Returns the commands that open the port of `address` (HOST:PORT) in a firewall.
 std::string OpeningAt(const std::string& address) { return OpeningOf(address.substr(address.rfind(':') + 1)); }
 
 std::string NextForImpaired(const pb::ServerStatus& server, Impairment impairment) {
@@ -172,7 +177,8 @@ void CheckImpaired(const pb::ServerStatus& server, Impairment impairment, Checks
              fmt::format("on {}: {}", server.name(), NextForImpaired(server, impairment)));
 }
 
-// `last`: no other server runs.
+// Reports a chunkserver that is not live. `last` means that no chunkserver is live, in which case a server that is
+// simply down gets no advice to remove it.
 void CheckAway(const Namesakes& namesakes, const pb::ServerStatus& server, bool last, Checks& checks) {
   const std::string &name = server.name(), word = namesakes.WordFor(server.id(), name);
   if (namesakes.IsSuperseded(server)) {
@@ -196,8 +202,9 @@ void CheckAway(const Namesakes& namesakes, const pb::ServerStatus& server, bool 
   checks.Add("SERVER_AWAY", fmt::format("{} ({}) is {}", name, server.address(), is), std::move(next));
 }
 
-// Which chunks are suspect only their servers know: there are enough such servers, with those that are down, for all
-// copies of a chunk.
+// Warns that files may be unreadable because their reachable replicas may be outdated ("suspect"). Only the
+// chunkservers know which replicas those are. So warn if the servers with suspect replicas and the servers that are
+// down could together hold all copies of a chunk. If none is down, warn only if some chunks are unreadable.
 void CheckOldCopies(const pb::ClusterStatusResponse& status, Checks& checks) {
   uint32_t with_suspects = 0, down = 0;
   std::string remove;
@@ -305,7 +312,8 @@ void CheckServers(const pb::ClusterStatusResponse& status, Checks& checks) {
   if (other_version) checks.Add("VERSIONS_DIFFER", "some servers do not run version " + status.version());
 }
 
-// After a restore, the servers that run count as suspect until all have reported. Nothing is wrong with them.
+// Returns `status` with each server in state "suspect" shown as live. After a restore of the metadata, running servers
+// have that state until all have reported their chunks, although nothing is wrong with them.
 pb::ClusterStatusResponse WithHeldServersLive(pb::ClusterStatusResponse status) {
   for (pb::ServerStatus& server : *status.mutable_servers()) {
     if (StateIn(server) == ServerState::kSuspect) server.set_state(WordOf(ServerState::kLive));
@@ -313,7 +321,8 @@ pb::ClusterStatusResponse WithHeldServersLive(pb::ClusterStatusResponse status) 
   return status;
 }
 
-// Deleting a file frees nothing while a snapshot or the trash keeps it. Empty: the usual advice is right.
+// Returns advice for freeing space when snapshots or the trash keep deleted files, since deleting those files frees
+// nothing. Returns "" if the default advice applies.
 std::string NextForSpace(const pb::AreasOverview& areas) {
   std::string next;
   if (areas.snapshots() > 0) {
@@ -340,23 +349,26 @@ void CheckFill(const pb::Overview& overview, Checks& checks) {
   }
 }
 
-// What to type where.
+// Returns advice for repairing a broken network path to a chunkserver: what to do, and on which machine.
 std::string WhatMends(const pb::BrokenPath& path) {
-  if (path.why().empty()) {  // it is a loopback address
+  // A path without a reason means that the chunkserver has a loopback address.
+  if (path.why().empty()) {
     return fmt::format(
         "on {}: name the metaserver by an address that other machines can use (meta = in /etc/shoal/chunkserver.conf, or shoal key create --meta), and restart the chunkserver",
         path.to());
   }
   if (static_cast<ErrorReason>(path.reason()) == ErrorReason::kLargePacketsLost)
     return fmt::format("use the same MTU on {}, {} and the switches between them (ip link)", path.from(), path.to());
-  if (!MayBeFirewall(static_cast<ErrorReason>(path.reason()))) {  // something is there, but not this server
+  // The error does not point to a firewall, so the chunkserver probably advertises an address that leads somewhere
+  // else.
+  if (!MayBeFirewall(static_cast<ErrorReason>(path.reason()))) {
     return fmt::format("on {}: set advertise = in /etc/shoal/chunkserver.conf to the address at which others find it",
                        path.to());
   }
   return fmt::format("on {}: {}", path.to(), OpeningAt(path.address()));
 }
 
-// One for each server, with all that can't connect to it.
+// Adds one UNREACHABLE finding for each chunkserver to which others can't connect, naming the first few of them.
 void CheckPaths(const pb::ClusterStatusResponse& status, Checks& checks) {
   constexpr size_t kNamed = 3;
   std::map<std::string, std::vector<const pb::BrokenPath*>> by_server;
@@ -379,7 +391,7 @@ void CheckPaths(const pb::ClusterStatusResponse& status, Checks& checks) {
   }
 }
 
-// What gives short chunks their copies.
+// Returns advice on how under-replicated chunks will get their missing copies, or what the operator must do for that.
 std::string NextForShort(const pb::Overview& overview) {
   if (overview.recovery().left() > 0) return "wait: the copies are being made; to see how far: shoal status --watch";
   const bool parts = AreShortOfParts(overview);
@@ -408,7 +420,8 @@ std::string NextForLost(const pb::AreasOverview& areas) {
       FindHealthCode("CHUNKS_LOST")->next);
 }
 
-// Quotas are no trouble of the cluster: any user can set one, and reach it.
+// Reports failed scheduled snapshots, quotas, and files purged early from the trash. A full quota is not a fault of the
+// cluster, since any user can set one and reach it.
 void CheckAreaHealth(const pb::AreasOverview& areas, Checks& checks) {
   for (const pb::AreaInfo& area : areas.listed()) {
     const std::string path = Printable(area.path());
@@ -482,7 +495,8 @@ void CheckChunks(const pb::Overview& overview, Checks& checks) {
   }
 }
 
-// The other reasons are intended, are tried again, or have checks of their own.
+// Returns true if an operator must act before the waiting chunks can follow their storage policy. Waits for other
+// reasons are intended, are retried automatically, or have their own health checks.
 bool NeedsOperator(const pb::PolicyWait& wait) {
   return wait.reason() == pb::PolicyWait::NO_ROOM || wait.reason() == pb::PolicyWait::TOO_FEW_MACHINES;
 }
@@ -554,7 +568,8 @@ void CheckBalance(const pb::ClusterStatusResponse& status, const pb::RebalanceRe
     checks.Add("REBALANCE_STOPPED", "rebalancing is stopped: no chunks move to new servers, or off draining ones");
 }
 
-// What ends it, where that is no failed disk.
+// Returns advice on how to make the file system writable again. Returns "" for other causes, such as a failed disk, for
+// which the default advice applies.
 std::string NextForReadOnly(const Error& why) {
   const ErrorReason reason = why.reason;
   if (why.code == ErrorCode::kOldIncarnation)
@@ -626,7 +641,8 @@ void CheckMember(const pb::MemberStatus& member, const std::string& version, Che
                "upgrade the standbys, then the primary");
 }
 
-// Members name only the settings that are not at their defaults.
+// Reports the settings whose values differ between metaservers. Each metaserver lists only the settings that are not at
+// their defaults, so a missing value means the default.
 void CheckSettings(const pb::StandbyStatusResponse& standbys, Checks& checks) {
   std::vector<std::string> members;
   std::map<std::string, std::map<std::string, std::string>> values;  // by setting and member

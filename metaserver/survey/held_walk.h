@@ -22,7 +22,7 @@ class HeldWalk {
   HeldWalk(const DbReader& reader, InodeId start) : reader_(reader), paths_(reader), start_(start) {}
   // Advances the walk by one database record. Returns false when the walk is finished.
   Result<bool> Step(WalkVisitor& visitor);
-  bool may_repeat() const;  // true if too many hard-linked files were seen to remember, so some may be visited twice
+  bool may_repeat() const;  // true if too many hard-linked files were seen to remember, so some may be visited again
 
  private:
   // A scan over the records whose keys begin with `prefix`.

@@ -18,7 +18,7 @@ struct Losses {
   static constexpr size_t kNamed = 16;
   struct Files {
     uint64_t count = 0;
-    std::vector<ChunkUser> first;  // the first files found, at most kNamed
+    std::vector<ChunkUser> first;  // the first kNamed of the affected files, in ChunkUser's sort order
   };
   uint64_t chunks_short = 0, chunks_unavailable = 0, chunks_lost = 0;
   uint64_t coded_unavailable = 0, coded_lost = 0;  // how many of the unavailable and lost chunks are erasure-coded

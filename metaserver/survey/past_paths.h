@@ -19,7 +19,8 @@ class PastPaths {
   // Returns the inode as it was in `snapshot`, or an empty record if it did not exist there.
   Result<pb::InodeRecord> InodeIn(uint64_t snapshot, InodeId id);
 
-  // Returns true if `id` is `top` or lies below it. Of several hard links, only the first is followed.
+  // Returns true if `id` is `top` or lies below it. Of several hard links, only the one in the parent directory that
+  // the inode records is followed.
   Result<bool> IsBelow(uint64_t snapshot, InodeId id, InodeId top);
   // Returns the path of `id` relative to `top`, as "/a/b". Requires IsBelow(snapshot, id, top). Finds the names by
   // reading the directories on the way. Once this object has read a million records of directory entries, it reads no

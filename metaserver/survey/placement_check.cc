@@ -6,8 +6,8 @@
 namespace shoal::meta {
 namespace {
 
-const int kPlacementChunks = TestCap<int>(500);    // named in one answer, but for the rest of a step
-constexpr size_t kPlacementNameBytes = 256 << 10;  // of names
+const int kPlacementChunks = TestCap<int>(500);    // a reply ends once it lists this many chunks
+constexpr size_t kPlacementNameBytes = 256 << 10;  // or once its paths total this many bytes
 
 }  // namespace
 

@@ -20,7 +20,8 @@ class PolicyWatch : ChunkContext {
  public:
   PolicyWatch(const ChunkContext& context, Metrics& metrics, PolicySweeper& sweeper);
   // Recounts the chunks by their compliance with storage policies, unless the counts are recent. If the last count was
-  // slow, only requests a new one, without waiting for it.
+  // slow, only requests a new one, without waiting for it. Does nothing during startup, while a count is running, after
+  // a failed count, or if policies are not in use.
   Task<void> Refresh();
   // Adds the state of the storage policies to `out`. Adds nothing if no policy was ever set.
   void Fill(pb::Overview* out) const;

@@ -16,15 +16,19 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kPageTime = 1s;
-const size_t kMostInWork = TestCap<size_t>(1024, 4);  // of a run: they go on when nobody asks any more
+// The most chunks that one scrub checks at a time. It is limited because those checks go on even if the client stops
+// asking for results.
+const size_t kMostInWork = TestCap<size_t>(1024, 4);
 const size_t kChunksAhead = TestCap<size_t>(64);
-const int kMaxFindings = TestCap<int>(200);      // in one answer
-const size_t kMaxKept = TestCap<size_t>(10000);  // findings in full, for commands that do not know `flags_only`
+const int kMaxFindings = TestCap<int>(200);  // the most findings in one reply
+// How many findings of a scrub are kept in full, for older `shoal` commands that ask for them again instead of setting
+// `flags_only`.
+const size_t kMaxKept = TestCap<size_t>(10000);
 const size_t kMaxQueued = TestCap<size_t>(10000);
 
 }  // namespace
 
-// A chunk to be read, and where it belongs.
+// A chunk to be checked, and the file and index at which the walk found it.
 struct ScrubOps::Item {
   std::string path;
   uint64_t inode = 0;
@@ -32,7 +36,7 @@ struct ScrubOps::Item {
   ChunkId chunk;
 };
 
-// Queues chunks. On the thread that steps.
+// Queues the written chunks that a scrub's file walk finds. Runs on the walk's background thread.
 class ScrubOps::Collector final : public WalkVisitor {
  public:
   void BeginFile(const std::string& path, InodeId inode, const pb::InodeRecord&) override {
@@ -55,7 +59,7 @@ class ScrubOps::Collector final : public WalkVisitor {
 };
 
 struct ScrubOps::Run : WalkRun {
-  // A finding, and the chunk and copy that it is of.
+  // The essentials of a finding, kept so that Repairs can later tell whether that replica has been repaired.
   struct Kept {
     ChunkId chunk;
     InstanceId instance;
@@ -68,10 +72,10 @@ struct ScrubOps::Run : WalkRun {
   bool accept_old = false;
   uint64_t accepted = 0;
   uint64_t chunks = 0, replicas = 0, parts = 0, bytes = 0;
-  std::deque<pb::ScrubFinding> fresh;  // not answered yet
+  std::deque<pb::ScrubFinding> fresh;  // findings not yet sent to the client
   std::vector<Kept> kept;
-  size_t checked = 0;                   // of `kept`, in this round of Repairs
-  std::vector<pb::ScrubFinding> first;  // of `kept`
+  size_t checked = 0;                   // how many entries of `kept` Repairs has checked in its current pass
+  std::vector<pb::ScrubFinding> first;  // the full findings for the first kMaxKept entries of `kept`
 };
 
 ScrubOps::ScrubOps(const ChunkContext& context, ChunkChecker& checker, WalkThread& thread)
@@ -151,7 +155,7 @@ Task<Status> ScrubOps::Page(std::shared_ptr<Run> run, pb::ScrubResponse* respons
 
 Task<void> ScrubOps::CheckOne(std::shared_ptr<Run> run, Item item) {
   Turn turn(scheduler_, background_);
-  // Refused only at a stop, which fails the run.
+  // The wait fails only if the metaserver is stopping. That fails the whole scrub anyway, so ignore the result.
   (void)co_await turn.AwaitHolders(driver_, TransferKind::kCompare, item.chunk);
   std::optional<CheckFinding> old;
   if (run->accept_old) old = co_await checker_.AcceptOld(item.chunk);
@@ -186,11 +190,13 @@ Task<void> ScrubOps::CheckOne(std::shared_ptr<Run> run, Item item) {
   background_.Changed();
 }
 
-// A copy that was bad is in no record any more, and the chunk has all the copies that it wants.
+// Reports which of a scrub's findings have been repaired by now. A replica counts as repaired once it is healed or no
+// longer in its chunk's record, and the chunk has all the copies that it should.
 Task<Status> ScrubOps::Repairs(Run* run, bool flags_only, pb::ScrubResponse* response) {
   const ClusterHealth health(servers_, damage_);
   const SteadyTime until = Now() + kPageTime;
-  // With very many findings, the next call goes on where this one has stopped.
+  // Each call checks findings for at most kPageTime. The next call resumes where it stopped, or starts over if it got
+  // to the end.
   if (run->checked >= run->kept.size()) run->checked = 0;
   while (run->checked < run->kept.size() && Now() < until) {
     Run::Kept kept = run->kept[run->checked];
@@ -220,13 +226,14 @@ Task<Status> ScrubOps::Repairs(Run* run, bool flags_only, pb::ScrubResponse* res
   co_return Status();
 }
 
-// ---- what chunkservers scrub by themselves ----
+// ---- comparing the replicas of chunks that chunkservers have scrubbed on their own ----
 
 Task<Result<TxnId>> ScrubOps::Scrubbed(CallInfo info, const pb::ScrubbedRequest& request, pb::ScrubbedResponse&) {
   const ServerEntry* entry = servers_.registry().Find(ServerId(request.server()));
   CO_TRY(CheckRegistered(entry, info.connection));
   for (uint64_t id : request.chunks()) {
-    // The wait slows the chunkserver's scrubbing down to the pace of the comparisons.
+    // Wait while the queue is full. Delaying the reply slows the chunkserver's scrubbing down to the pace at which
+    // replicas are compared.
     while (queue_.size() >= kMaxQueued && Now() < info.deadline && !background_.stopping())
       co_await background_.WaitForChange();
     if (queue_.size() >= kMaxQueued) {
@@ -256,7 +263,7 @@ Task<void> ScrubOps::Compare(ChunkId chunk) {
   if (started) (void)co_await checker_.Check(chunk, false);
   comparing_--;
   queued_.erase(chunk);
-  // The next one, off this stack.
+  // Start the next comparison from the event loop, so that comparisons that finish immediately don't recurse.
   background_.Post([this] { StartSome(); });
 }
 

@@ -1,5 +1,5 @@
-// Builds the lists of servers, disks and sessions for status reports. The lists are kept small enough to fit in one RPC
-// message and not to stall the namespace thread, on which these functions run.
+// Builds the lists of servers, disks and sessions for status reports. For a large cluster there are brief and paged
+// lists, which fit in one RPC message and don't stall the namespace thread, on which these functions run.
 #pragma once
 
 #include "common/proto/meta.pb.h"

@@ -29,9 +29,12 @@ namespace shoal::meta {
 namespace {
 
 const size_t kSyncedSinglyAtOnce = TestCap<size_t>(256);
-constexpr Duration kLookAgain = 200ms;              // when servers are dead that have what nobody else has
-constexpr Duration kBrokenFor = 3s;                 // else it may be over before anybody has looked
-const size_t kPathsListed = TestCap<size_t>(8, 3);  // to each server
+// How often a sync of all servers checks again while some chunks are only on dead servers.
+constexpr Duration kLookAgain = 200ms;
+// A broken network path is reported only after this long, since a shorter failure may be over before anyone reads the
+// report.
+constexpr Duration kBrokenFor = 3s;
+const size_t kPathsListed = TestCap<size_t>(8, 3);  // the most broken paths listed for each chunkserver
 
 }  // namespace
 
@@ -43,7 +46,8 @@ void StatusOps::Register() {
   driver_.On(pb::STAT_PATH, OpKind::kRead, this, &StatusOps::StatPath);
 }
 
-// Of servers that live: of others it is no wonder.
+// Lists who can't connect to which chunkserver. Skips chunkservers that are not live, where failures are expected,
+// unless they were taken out of service for being unreachable.
 void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
   const BootTime now = BootNow();
   std::map<ServerId, std::vector<pb::BrokenPath*>> listed;
@@ -67,7 +71,8 @@ void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
       path->set_reason(static_cast<uint32_t>(broken.why.reason));
     }
   };
-  // What a new metaserver finds may have lasted long, so it does not wait to see whether that passes.
+  // A failure that a newly started metaserver finds may be much older, so report it without waiting to see whether it
+  // lasts.
   const bool is_new = std::chrono::steady_clock::now() - started_ < 30s;
   add("the metaserver", "", servers_.reach().by_metaserver(), is_new ? Duration{0} : kBrokenFor);
   std::map<ServerId, Reach::Servers> by_server = servers_.reach().probed();
@@ -92,7 +97,9 @@ void StatusOps::FillBrokenPaths(pb::ClusterStatusResponse* out) const {
 }
 
 Task<Status> StatusOps::FillTotals(pb::ClusterStatusResponse& response) {
-  Unexamined left = KnowledgeOf(servers_, damage_);  // the scan does not see what is reported while it runs
+  // Note before the scan which servers have yet to report their replicas, since the scan misses reports that arrive
+  // while it runs.
+  Unexamined left = KnowledgeOf(servers_, damage_);
   CO_TRY_ASSIGN(Census::Found found, co_await census_.Look());
   left.servers = std::max(left.servers, KnowledgeOf(servers_, damage_).servers);
   left.chunks = !found.complete;
@@ -157,7 +164,8 @@ Task<Result<TxnId>> StatusOps::ListServers(CallInfo, const pb::ListServersReques
   co_return TxnId();
 }
 
-// What a replica in doubt lacks no sync brings back: a recovery does, and makes it durable.
+// Recovers the chunk of each replica that a chunkserver reports as possibly missing writes after an unclean stop. A
+// sync can't bring those writes back, but a recovery does, and also makes them durable.
 Task<Status> StatusOps::RecoverInDoubt(const pb::SyncReplicasResponse* synced) {
   Status all = static_cast<size_t>(synced->in_doubt_size()) < kMaxInDoubt
                    ? Status()
@@ -170,8 +178,9 @@ Task<Status> StatusOps::RecoverInDoubt(const pb::SyncReplicasResponse* synced) {
   co_return all;
 }
 
-// Asks until the server has synced or is dead. One that is still reading headers does not know what is in doubt, so
-// meanwhile its chunks are synced one by one.
+// Asks one chunkserver to sync all its replicas, and retries until it has, fails or dies, or the deadline passes. A
+// server that is still reading its replicas' headers at startup can't tell yet which may lack writes, so meanwhile its
+// chunks are synced one by one.
 Task<void> StatusOps::SyncServer(ServerId server, SteadyTime deadline, ServerSync* sync) {
   pb::SyncReplicasRequest request;
   TreeSync singly(*this, recovery_);
@@ -205,8 +214,9 @@ Task<void> StatusOps::SyncServer(ServerId server, SteadyTime deadline, ServerSyn
   }
 }
 
-// All servers sync. Those that die before, or were dead, matter only where nobody else has the bytes: they are waited
-// for then. One whose disk fails matters only there, too.
+// Has all chunkservers sync their replicas. A dead server matters only if it has chunks that no live server has; then
+// this waits for it until `deadline`. A server whose disk fails the sync causes an error only if its unsynced chunks
+// have no good replica on a server that has synced.
 Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
   std::map<ServerId, ServerSync> servers;
   for (const auto& [id, entry] : servers_.registry().all()) servers[id];
@@ -233,7 +243,8 @@ Task<Status> StatusOps::SyncServers(SteadyTime deadline) {
     CO_TRY_ASSIGN(Census::Found found, co_await census_.LookUntil(deadline));
     bool back =
         std::ranges::any_of(servers, [&](const auto& s) { return !s.second.done && !servers_.IsDead(s.first.value); });
-    const uint64_t unsure = found.chunks_unavailable - found.coded_unavailable;  // parts are always synced
+    // Leave out erasure-coded chunks, whose parts are always durable.
+    const uint64_t unsure = found.chunks_unavailable - found.coded_unavailable;
     const Assessment assessment = Assess(unsure > 0, WhyNotKnown({.chunks = !found.complete}));
     if (!back && assessment == Assessment::kWell) co_return Status();
     if (std::chrono::steady_clock::now() >= deadline || background_.stopping()) {

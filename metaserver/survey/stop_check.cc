@@ -9,9 +9,10 @@
 namespace shoal::meta {
 namespace {
 
-const int kStopFiles = TestCap(500);                        // named in one answer
-constexpr size_t kStopNameBytes = 256 << 10;                // of names
-const int64_t kAlwaysWalked = TestCap<int64_t>(1'000'000);  // chunks
+const int kStopFiles = TestCap(500);          // the most files listed in one reply
+constexpr size_t kStopNameBytes = 256 << 10;  // a reply also ends once its paths total this many bytes
+// With at most this many chunks in the cluster, the check always walks all files.
+const int64_t kAlwaysWalked = TestCap<int64_t>(1'000'000);
 const size_t kSearchedAtOnce = TestCap<size_t>(2048);
 
 }  // namespace
@@ -48,7 +49,8 @@ std::optional<ServerId> StopVisitor::NextToSearch() const {
 }
 
 Task<Result<Shortcut>> StopVisitor::TryShortcut(SteadyTime until) {
-  // A chunk that is damaged or short may depend on a retired replica, which no index leads to.
+  // Walk all files if the cluster is small, or if any chunk may be damaged or under-replicated. Such a chunk may depend
+  // on a retired replica (removed from the chunk, not yet deleted), which a scan of one server's chunks does not find.
   walks_ |= totals_.chunks <= kAlwaysWalked || damage_.loading || !damage_.bad.empty() ||
             !damage_.lost_blocks.empty() || scheduler_.repair_backlog() > 0 || scheduler_.repairs().left_out() > 0;
   if (!walks_ && !moment_) {
@@ -96,7 +98,8 @@ std::optional<uint32_t> StopVisitor::LeftIfWorse(const pb::ChunkRecord& record) 
   ClusterHealth::Copies copies = health_->CopiesWithout(record, stopped_);
   const bool redundant = IsCoded(record) || record.copies() > 1;
   bool worse = copies.taken > 0 && (copies.left == 0 || (copies.lasting <= 1 && redundant));
-  // A former copy that has not been asked yet may have what the others have lost.
+  // A retired replica (removed from the chunk, not yet deleted) that has not been examined may have data that the
+  // others have lost. So if the chunk lacks data, stopping that replica's server counts as leaving no copy.
   auto may_heal = [this](const pb::ReplicaRecord& retired) {
     return stopped_.contains(retired.server()) && (retired.absent() || !servers_.IsLive(retired.server()));
   };

@@ -27,8 +27,10 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kServersReturn = 3s;  // after a start; they try to connect all the time
-constexpr int kLooks = 3;                // until no server has come or gone meanwhile
+// How long a report waits for chunkservers to reconnect and report their replicas. Running servers try to connect
+// continually, so that is quick.
+constexpr Duration kServersReturn = 3s;
+constexpr int kLooks = 3;  // The most attempts to collect a status during which no server goes down or returns.
 
 }  // namespace
 
@@ -118,8 +120,8 @@ bool TopOps::AreReportsDue() const {
   });
 }
 
-// After a start of the metaserver: those that run come back one after the other, and what only the missing ones have
-// would be called unavailable.
+// Waits briefly for the chunkservers to reconnect after the metaserver has started. They return one by one, and a
+// report made meanwhile would call the chunks of the missing ones unavailable.
 Task<void> TopOps::WaitForServers() {
   auto is_awaited = [this](const auto& server) {
     return servers_.registry().State(server.second, BootNow()) == ServerState::kSuspect;
@@ -128,7 +130,8 @@ Task<void> TopOps::WaitForServers() {
          std::ranges::any_of(servers_.registry().all(), is_awaited)) {
     co_await background_.WaitForChange();
   }
-  // An inventory usually follows within a heartbeat, and an answer is more useful than "not known yet".
+  // Also wait briefly for live servers to report their replicas. That usually happens within a heartbeat, and a real
+  // answer is more useful than "not known yet".
   while (Now() - all_reported_ < kServersReturn && !background_.stopping() && !(primacy_ && hand_in_.holding()) &&
          AreReportsDue())
     co_await background_.WaitForChange();
@@ -185,9 +188,10 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   if (!writable) writable = Fail(writable.error().code, backups_.NameIn(writable.error().message));
   if (writable) writable = mode_.Writable();
   const bool restoring = !life_.reconciled;
-  // Each of the remaining steps goes through all servers again, and so gets a turn of its own.
+  // Each of the remaining steps iterates over all servers again, so yield to other requests before each.
   co_await background_.loop().Yield();
-  // That would wait with all other requests, and the operator wants to know why they do.
+  // Skip the rebalancing status while requests are held back after a standby's takeover. The REBALANCE call would be
+  // held too, and the operator needs this report to see why requests wait.
   if (!primacy_ || !hand_in_.holding()) {
     CO_TRY(co_await Ask(pb::REBALANCE, out->mutable_rebalance()));
   }

@@ -1,4 +1,4 @@
-// TOP: what goes on in the cluster at this moment, and how it is.
+// The TOP request: reports the cluster's current activity and its health.
 #pragma once
 
 #include "common/proto/events.pb.h"
@@ -22,24 +22,26 @@ class PolicyWatch;
 class StatusOps;
 class Top;
 
-// Namespace thread; owner: ChunkService.
+// Handles TOP requests, and updates the cluster-wide gauges. Namespace thread; owner: ChunkService.
 class TopOps : ChunkContext {
  public:
   TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
          const ClusterBackups& cluster_backups, MetadataScrubber& scrubber, const Stranger& stranger, Census& census,
          AreaWatch& areas, PolicyWatch& policy_watch, StatusOps& status);
   void Register();
-  // Called often: measures how fast copies are made again.
+  // Samples the progress of repairs, and updates the gauges once a second. Call often.
   void Tick();
 
  private:
   Task<Result<TxnId>> Top(CallInfo info, const pb::TopRequest& request, pb::TopResponse& response);
-  // What another method says.
+  // Runs the RPC `method` in this process with an empty request, and parses its reply into `answer`.
   Task<Status> Ask(pb::Method method, google::protobuf::MessageLite* answer);
   Task<Status> FillOverview(pb::Overview* out);
-  // What all parts of an overview say of chunks, copies and servers is of the same moment.
+  // Fills `out->status()`. Tries again, a few times, if a server goes down or returns meanwhile, so that the chunk
+  // counts and the server list describe the same moment.
   Task<Status> FillState(pb::Overview* out);
-  // Of a large cluster: adds the sessions that are among the busiest, or all sessions and disks.
+  // The status of a large cluster omits sessions and most disks. AddBusySessions adds just the busiest sessions, and
+  // AddLeftOut adds all sessions and disks.
   void AddBusySessions(pb::TopResponse* out) const;
   Task<void> AddLeftOut(pb::ClusterStatusResponse* out);
   bool AreReportsDue() const;
@@ -65,7 +67,7 @@ class TopOps : ChunkContext {
   SteadyTime gauges_set_{};
   Gauge &live_, &suspect_, &dead_, &repair_, &lost_, &writable_, &capacity_, &used_, &inodes_, &file_bytes_, &chunks_;
   Gauge &filled_, &loss_known_;
-  SteadyTime all_reported_ = started_;  // when no live chunkserver last owed its inventory
+  SteadyTime all_reported_ = started_;  // the last time at which every live chunkserver had reported its replicas
 };
 
 }  // namespace shoal::meta

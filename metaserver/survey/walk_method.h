@@ -1,4 +1,4 @@
-// WalkMethod: a method that walks over files and answers a page with each call.
+// WalkMethod: an RPC method that walks over files, and returns one page of results for each call.
 #pragma once
 
 #include <memory>
@@ -12,18 +12,19 @@ namespace shoal::meta {
 
 enum class Shortcut { kWalk, kGoesOn, kDone };
 
-// Request has `walk`, Response has `run`, `done` and `inodes` (of the file system). Visitor is a WalkVisitor with
-//   Status BeginPage(const Request& request, Response* response), on the namespace thread: what it says of the cluster
-//   is of that moment. An error ends the call.
-//   void EndPage(const FileWalk& walk, Response* response), when the page is full, the walk is done, or it took long
-//   enough.
-//   Optionally Task<void> Prepare(), which is awaited before the first page.
-//   Optionally Task<Result<Shortcut>> TryShortcut(SteadyTime until), for each page before the walk goes on.
+// Serves an RPC method that walks over files page by page. `Request` must have the field `walk`. `Response` must have
+// `run`, `done` and `inodes` (the file system's total). `Visitor` is a WalkVisitor that also has:
+// - Status BeginPage(const Request&, Response*). Runs on the namespace thread before each page, so it can capture the
+//   cluster's state at that moment. An error fails the call.
+// - void EndPage(const FileWalk&, Response*). Runs when the page is full, the walk is done, or the page's time is up.
+// - Optionally Task<void> Prepare(), which is awaited before the first page.
+// - Optionally Task<Result<Shortcut>> TryShortcut(SteadyTime until), which is awaited for each page after BeginPage.
+//   The walk advances only if it returns kWalk.
 // Namespace thread; owner: ChunkService.
 template <typename Request, typename Response, typename Visitor>
 class WalkMethod : ChunkContext {
  public:
-  // The visitor of each run is constructed from `args`, which outlive this.
+  // Each walk gets its own Visitor, constructed from `args`, which must outlive this object.
   template <typename... Args>
   WalkMethod(const ChunkContext& context, WalkThread& thread, Args&... args)
       : ChunkContext(context),
@@ -46,7 +47,8 @@ class WalkMethod : ChunkContext {
     auto make = [&] { return Page(run.get(), &request, &response); };
     const Status done = co_await WalkRuns::Answer(run.get(), &request.walk(), &response, make);
     runs_.Leave(*run);
-    if (!done && run->page == 0) runs_.Forget(*run);  // it was never heard of
+    // If the first page fails, the client never learns the walk's id, so discard the walk.
+    if (!done && run->page == 0) runs_.Forget(*run);
     if (!done) co_return Fail(done.error());
     co_return TxnId();
   }

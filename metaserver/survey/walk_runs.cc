@@ -8,7 +8,8 @@ namespace {
 
 constexpr size_t kMaxRuns = 8;
 constexpr Duration kForgetAfter = 60s;
-const size_t kStepRecords = TestCap<size_t>(2000);  // others wait for the thread meanwhile
+// Records visited in one step of a walk. Other scans share the thread, and wait until the step ends.
+const size_t kStepRecords = TestCap<size_t>(2000);
 
 bool IsRepeated(const WalkRun& run, const pb::WalkRequest& request) {
   return run.page > 0 && request.page() == run.page - 1;
@@ -59,7 +60,9 @@ Task<Result<std::shared_ptr<WalkRun>>> WalkRuns::Begin(const pb::WalkRequest* re
     return {};
   };
   Status ready = co_await driver_.Inspect(op);
-  if (ready && commit_.health()) {  // what was changed before the snapshot is in it, unless it never can be
+  // Wait until all changes so far are in LevelDB, so that the walk's snapshot includes them. Skip that if commits have
+  // failed, since they would never arrive.
+  if (ready && commit_.health()) {
     ready = co_await commit_.Wait(commit_.submitted(), CommitLevel::kLogged);
   }
   if (!ready) {

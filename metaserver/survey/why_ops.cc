@@ -24,10 +24,13 @@
 namespace shoal::meta {
 namespace {
 
-const uint64_t kWhyChunks = TestCap<uint64_t>(256, 8);     // of a file
-const uint64_t kMaxShown = TestCap<uint64_t>(16);          // of those, whose present state is told
-const size_t kMaxOfServer = TestCap<size_t>(20);           // newest troubles of single chunks there
-const size_t kMostWhyEvents = TestCap<size_t>(1500, 100);  // with their causes, they must fit into a message
+const uint64_t kWhyChunks = TestCap<uint64_t>(256, 8);  // only this many of a file's first chunks are examined
+// After this many chunks of a file, only those with a problem are described.
+const uint64_t kMaxShown = TestCap<uint64_t>(16);
+// For a server, this many of the newest warnings about single chunks are listed, and the rest are only counted.
+const size_t kMaxOfServer = TestCap<size_t>(20);
+// The most events selected for one reply. They must fit in one message, together with the events that caused them.
+const size_t kMostWhyEvents = TestCap<size_t>(1500, 100);
 
 const char* DescribeSafety(pb::Safety safety) {
   switch (safety) {
@@ -55,7 +58,8 @@ const char* NameOfCoded(pb::Safety safety) {
   }
 }
 
-// Why it does not have its policy's code. Empty: it has.
+// Returns why the chunk is not stored with the erasure code that its policy asks for. Returns "" if it is, or if it has
+// no data yet.
 std::string WhyNotAsPolicy(const PolicyTable& policies, const PartSites& sites, const pb::ChunkRecord& record) {
   const pb::PolicyRecord& policy = policies.Of(record.policy());
   const Shape wanted{policy.k(), policy.m()}, now = Shape::Of(record.coding());
@@ -106,7 +110,8 @@ Task<Status> WhyOps::OfServer(std::string server, pb::WhyResponse* response) con
                   entry->replicas(), space.capacity ? space.filled * 100 / space.capacity : 0));
   if (const std::string running = scheduler_.Explain(entry->id); !running.empty())
     response->add_now("transfers that are running there: " + running);
-  // What is done to single chunks all the time is only counted.
+  // Events about single chunks are too frequent to list. So list only the newest warnings among them, and count the
+  // rest by kind.
   const uint32_t id = entry->id.value;
   std::set<uint64_t> newest;
   std::map<std::string, uint64_t> counts;
@@ -205,7 +210,8 @@ void WhyOps::AddChunk(const PolicyTable& policies, const ClusterHealth& health, 
 
 std::string WhyOps::WhyNotCopied(ChunkId chunk, const pb::ChunkRecord& record) const {
   if (std::string scheduled = scheduler_.Explain(chunk); !scheduled.empty()) return scheduled;
-  // The scheduler hears of only so many chunks at a time.
+  // The scheduler's queue holds a limited number of chunks, so a chunk that it does not know may still be waiting for
+  // repair. Work out the reason from the chunk's record.
   const bool lacks_copies = record.written() && servers_.RedundancyOf(record).missing() > 0;
   for (const pb::ReplicaRecord& piece : PiecesOf(record)) {
     const std::string name = servers_.NameOf(piece.server());
@@ -246,7 +252,7 @@ Task<void> WhyOps::AddEvents(FunctionRef<bool(const pb::Event&)> about, pb::WhyR
   }
   std::set<uint64_t> added;
   for (const Journal::EventPtr& event : events) {
-    // With what led to it.
+    // Add the event, and the chain of events that caused it.
     for (Journal::EventPtr one = event; one && added.insert(one->number()).second; one = journal_.Find(one->cause())) {
       *response->add_events() = *one;
     }

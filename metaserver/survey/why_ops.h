@@ -1,4 +1,4 @@
-// WHY: what happened to a file, a chunk or a server, and because of what.
+// The WHY request, for `shoal why`: explains what has happened to a file, a chunk or a chunkserver, and why.
 #pragma once
 
 #include <set>
@@ -12,8 +12,8 @@ namespace shoal::meta {
 
 class Choices;
 
-// Puts the story together from the journal, the choices of places, and the records. Namespace thread; owner:
-// ChunkService.
+// Answers WHY from the event journal, the remembered reasons for placing chunks, and the metadata records. Namespace
+// thread; owner: ChunkService.
 class WhyOps : ChunkContext {
  public:
   WhyOps(const ChunkContext& context, const Choices& choices) : ChunkContext(context), choices_(choices) {}
@@ -23,7 +23,7 @@ class WhyOps : ChunkContext {
   Task<Result<TxnId>> Why(CallInfo info, const pb::WhyRequest& request, pb::WhyResponse& response);
   Task<Status> OfServer(std::string server, pb::WhyResponse* response) const;
   Status OfFile(View& view, const pb::WhyRequest& request, pb::WhyResponse* response, std::set<uint64_t>* chunks) const;
-  // Where it was placed, and how it is.
+  // Adds to `response` why the chunk was placed where it was, where its replicas or parts are now, and how safe it is.
   void AddChunk(const PolicyTable& policies, const ClusterHealth& health, const PartSites& sites, ChunkId chunk,
                 const pb::ChunkRecord& record, pb::WhyResponse* response) const;
   std::string WhyNotCopied(ChunkId chunk, const pb::ChunkRecord& record) const;

@@ -88,8 +88,9 @@ Status PartRepairer::MakeOrder(View& view, const pb::ChunkRecord& record, Server
   pb::ReplicaRecord piece = job->old;
   piece.set_server(target.value);
   piece.set_instance(instance.value);
-  // Let the rebuild give up undecodable blocks only if an earlier attempt has already failed on them. On the first
-  // attempt, the cause may be disks that have just failed together, are not reported yet, and may come back.
+  // Let the rebuild give up undecodable blocks only if an earlier attempt has failed to decode the chunk, or it has
+  // already lost blocks. On the first attempt, the cause may be disks that have just failed together, are not reported
+  // yet, and may come back.
   const bool give_up = WasFoundCorrupt(job->chunk) || damage_.lost_blocks.contains(job->chunk);
   job->order = builder_.OrderFor(job->chunk, record, piece, give_up ? BlockLoss::kAccept : BlockLoss::kRefuse);
   job->bytes = RoomOfPart(record);

@@ -22,16 +22,20 @@ struct PartMove {
 };
 
 // Replaces parts of erasure-coded chunks. The new part is built first. One durable commit then swaps it for the old
-// one, provided that the old one is still in the chunk's record, the chunk's version is unchanged, and the placement
-// gets no worse. An error leaves the record unchanged. Namespace thread; owner: ChunkService.
+// one, after checking, among other things, that the old one is still in the chunk's record, the chunk's version is
+// unchanged, and the placement is still acceptable. An error leaves the record unchanged. Namespace thread; owner:
+// ChunkService.
 class PartRepairer : ChunkContext {
  public:
   PartRepairer(const ChunkContext& context, Builder& builder, Recovery& recovery, BadReplicas& bad)
       : ChunkContext(context), builder_(builder), recovery_(recovery), bad_(bad) {}
 
-  // Moves one part, and returns the bytes stored. Fails with kNotFound if the chunk or part no longer exists, kBusy if
-  // the chunk is being converted or its placement would get worse, kUnavailable if too few parts are on live servers,
-  // or with the target server's error.
+  // Moves one part, and returns the bytes stored. The errors include:
+  // - kNotFound if the chunk or part no longer exists;
+  // - kBusy if the chunk is being converted, its placement would get worse, or the target is being drained;
+  // - kUnavailable if too few parts are on live servers;
+  // - kNotReady if the target server has failed, or other parts have changed, during the move;
+  // - the target server's own error.
   Task<Result<uint64_t>> Move(PartMove move);
 
   enum class Progress {
@@ -47,7 +51,8 @@ class PartRepairer : ChunkContext {
   void Forget(ChunkId chunk);
 
   // Asks each part's server for the part's digest, and marks the part as bad if that differs from the digest in
-  // `record`, which the server does not have. Returns false if some server did not answer.
+  // `record`, which the server does not have. Skips parts that are already marked bad or have no recorded digest.
+  // Returns false if some server did not answer.
   Task<bool> FindWrong(ChunkId chunk, const pb::ChunkRecord* record);
   // Has the servers re-read the parts that are marked bad, and makes those that now verify usable again, as happens
   // after a disk was repaired.

@@ -32,7 +32,8 @@ Task<void> Recaller::Run(ChunkId chunk, InstanceId instance, bool is_part) {
     (void)co_await driver_.Execute(mark);  // if this fails, the replica or part is just examined again later
   }
   running_.erase(instance);
-  // A chunk has got a good replica back, so retry the known faulty replicas: some may now be repairable or removable.
+  // A chunk may have got a good replica back, so retry the known faulty replicas: some may now be repairable or
+  // removable.
   if (recalled && !is_part && running_.empty()) bad_.ServersChanged();
   background_.Changed();
 }

@@ -36,7 +36,8 @@ class Recaller : ChunkContext {
 };
 
 // Records that `instance`, a replica or part that awaits deletion, has been examined for reuse by its chunk. It is then
-// not examined again until its server next reports it. Runs inside a metadata operation.
+// not examined again until its server next reports it, unless it is up to date and the chunk is unreadable without it.
+// Runs inside a metadata operation.
 Status MarkExamined(View& view, ChunkId chunk, InstanceId instance);
 
 }  // namespace shoal::meta

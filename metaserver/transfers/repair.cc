@@ -27,7 +27,9 @@ void Repairer::Tick() {
   if (background_.stopping()) return;
   BootTime at = BootNow();
   for (auto& [id, entry] : servers_.registry().all()) {
-    if (servers_.InMaintenance(entry)) entry.gone_handled = false;  // its chunks leave the queue meanwhile
+    // A server's chunks drop out of the repair queue while it is in maintenance, so they must be queued again if it is
+    // still down afterwards.
+    if (servers_.InMaintenance(entry)) entry.gone_handled = false;
     if (servers_.GraceLeft(entry) != Duration{0} || servers_.registry().State(entry, at) != ServerState::kDead)
       continue;
     entry.gone_handled = true;
@@ -44,7 +46,8 @@ void Repairer::Tick() {
   StartSome();
 }
 
-// The chunks that wait were ranked while the server lived.
+// Updates the repair priorities of the chunks on each server that has just died. Chunks already in the queue were
+// ranked while that server was alive.
 void Repairer::NoteAbsences() {
   for (const auto& [id, entry] : servers_.registry().all()) {
     if (!servers_.IsDead(id.value)) dead_.erase(id);
@@ -56,7 +59,8 @@ void Repairer::StartSome() {
   if (!std::exchange(starting_, true)) background_.Spawn(StartAll());
 }
 
-// Repairs that end at once come back here by this loop, and do not pile up on the stack.
+// Starts queued repairs until the scheduler allows no more. Using one loop keeps repairs that finish immediately from
+// starting each other recursively and overflowing the stack.
 Task<void> Repairer::StartAll() {
   RepairQueue& queue = scheduler_.repairs();
   for (;;) {
@@ -117,7 +121,8 @@ Task<Status> Repairer::RepairNow(ChunkId chunk) {
   const Transfer transfer{TransferKind::kRepairForWriter, chunk};
   while (scheduler_.TryStart(transfer)) {
     co_await background_.WaitForChange();
-    // The other transfer may have gone on to a copy that the writer does not need.
+    // Another repair of this chunk is running. It may already have made enough replicas for the writer, and be making a
+    // further one, so check after each wait.
     CO_TRY_ASSIGN(const auto record, co_await driver_.Read<pb::ChunkRecord>(ChunkKey(chunk)));
     if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
     if (!record || servers_.RedundancyOf(*record).current() >= servers_.MinCopies(record->copies())) co_return Status();
@@ -142,7 +147,8 @@ Task<Result<bool>> Repairer::Fit(ChunkId chunk) {
   co_return *end == End::kDone;
 }
 
-// Of a replica that can only be read, and that the chunk can't do without. No grace period applies.
+// Plans the copy of a replica that the chunk can't do without, but that can only be read, as on a failed disk. Such a
+// copy does not wait for a grace period. Returns false if no live server has such a replica.
 bool Repairer::PlanRescue(Job* job, std::string_view storage_class) {
   const bool all_bad = !servers_.RedundancyOf(job->record, damage_).readable();
   std::vector<const pb::ReplicaRecord*> sources;
@@ -156,7 +162,7 @@ bool Repairer::PlanRescue(Job* job, std::string_view storage_class) {
   if (sources.empty()) return false;
   const pb::ReplicaRecord& source = *sources[servers_.rng()() % sources.size()];
   const ServerEntry& holder = *servers_.registry().Find(ServerId(source.server()));
-  copier_.ChooseSource(source.server(), job);  // for the others
+  copier_.ChooseSource(source.server(), job);  // called only to fill job->others; the source is set below
   job->source_server = source.server();
   job->source = InstanceId(source.instance());
   std::vector<ServerId> targets = servers_.PlaceCopy(job->chunk, HoldersOf(job->record), storage_class);
@@ -172,7 +178,8 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   job->record = *record;
   if (IsCoded(*record)) return {};
   const std::string& storage_class = view.file_system().policies.ClassOf(*record, view.now_ns());
-  // Who may write at this moment may do so until the copy is complete, and be gone by then.
+  // A client that may write now could do so during the copy, and be gone when the copy ends. So note now that the copy
+  // may miss writes.
   if (!writers_.IsQuiet(*record)) MayChange(job->chunk);
   job->target = 0;
   job->cause = journal_.About(job->chunk);
@@ -189,7 +196,8 @@ Status Repairer::Plan(View& view, Job* job, bool urgent) {
   }
   job->catch_up = redundancy.can_catch_up();
   if (job->catch_up) return {};
-  // A writer waits only for as many as it needs, and has had the dead ones left out before.
+  // An urgent repair, for which a writer waits, needs only `min-copies` replicas. It may count all up-to-date ones in
+  // the record, since a recovery has already excluded those on dead servers.
   const bool enough = urgent ? redundancy.current() >= servers_.MinCopies(record->copies()) : redundancy.missing() == 0;
   job->surplus = urgent ? Surplus() : FindSurplus(servers_, damage_, job->chunk, *record, storage_class);
   if (job->surplus.any && (job->surplus.can_go || enough)) return {};
@@ -216,13 +224,15 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   changed_[chunk] = false;
   auto plan = [&](View& view) { return Plan(view, &job, urgent); };
   CO_TRY(co_await driver_.Execute(plan));
-  if (job.gone) {  // deleted, or complete again
+  // The chunk has been deleted, or already has enough replicas.
+  if (job.gone) {
     if (!urgent) {
       CO_TRY(co_await Finish(chunk));
     }
     co_return End::kDone;
   }
-  if (IsCoded(job.record) && urgent) co_return End::kDone;  // the writer thaws it
+  // The waiting writer will turn the erasure-coded chunk into replicas itself, so there is nothing to repair for it.
+  if (IsCoded(job.record) && urgent) co_return End::kDone;
   if (IsCoded(job.record)) co_return co_await RepairParts(chunk, &job.record);
   if (job.surplus.can_go) {
     const bool whole = co_await VerifyStaying(&job);
@@ -230,8 +240,9 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
     CO_TRY_ASSIGN(bool trimmed, co_await TrimSurplus(&job));
     co_return trimmed ? End::kRetry : End::kNoTarget;
   }
-  // A restart has interrupted a recovery: its replicas may have a version that no copy is made of. And one that
-  // lags needs no copy.
+  // Run a recovery instead of a copy in two cases. If an earlier recovery was interrupted, as by a restart, the
+  // replicas may have a newer version than the record, so copying would fail. And an outdated replica whose server is
+  // back only has to catch up.
   if ((job.record.pending_version() && !job.rescues) || job.catch_up) {
     CO_TRY(co_await Recover(job));
     co_return End::kRetry;
@@ -248,7 +259,7 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
     turn.Take(copy);
   } else {
     const bool started = co_await turn.Await(copy);
-    co_await turnstile_.Pass();  // one tick may start thousands
+    co_await turnstile_.Pass();  // one scheduler tick may release thousands of copies, so spread them out
     if (!started) co_return End::kRetry;
   }
   copier_.Begin(job);
@@ -261,13 +272,16 @@ Task<Result<Repairer::End>> Repairer::Repair(ChunkId chunk, bool urgent) {
   }
   copier_.End(job);
   servers_.picker().NoteCopy(chunk, ServerId(job.target), done.has_value());
-  if (!done && !job.record.written()) {  // nobody has anything yet, it seems: a recovery finds out and places it anew
+  // The copy of an unwritten chunk probably failed because no replica exists yet. A recovery checks that, and then
+  // chooses new servers for the chunk.
+  if (!done && !job.record.written()) {
     CO_TRY(co_await Recover(job));
     co_return urgent ? End::kDone : End::kNoTarget;
   }
   if (!done) {
     CO_TRY(co_await copier_.DiscardCopy(&job));
-    // A writer would give its data up, though only the target's disk has failed.
+    // Report kIo as kNotReady. A waiting writer would discard its data on kIo, although only the target's disk has
+    // failed.
     if (done.error().code == ErrorCode::kIo) co_return Fail(ErrorCode::kNotReady, done.error().message);
     co_return Fail(done.error());
   }
@@ -290,7 +304,8 @@ Task<Result<Repairer::End>> Repairer::RepairParts(ChunkId chunk, const pb::Chunk
   co_return End::kDone;
 }
 
-// Damage that nobody has read yet may be whole only in the replica that is to go. A server reports what it finds.
+// The surplus replica may have the only good copy of a block that is corrupt, still unnoticed, in the others. So verify
+// those before deleting it. A chunkserver that finds corruption also reports it by itself.
 Task<bool> Repairer::VerifyStaying(const Job* job) {
   if (!job->record.written()) co_return true;
   for (const pb::ReplicaRecord& replica : job->record.replicas()) {
@@ -303,7 +318,8 @@ Task<bool> Repairer::VerifyStaying(const Job* job) {
     request.set_instance(replica.instance());
     const Result<pb::ScrubReplicaResponse> read = co_await servers_.Call<pb::ScrubReplicaResponse>(
         replica.server(), pb::SCRUB_REPLICA, request, TransferTimeout(0));
-    // The recovery that trims finds out by itself what is wrong with a replica as a whole.
+    // Fail on corrupt blocks, or if the server did not answer. Ignore errors about a replica as a whole, such as a
+    // missing one: the recovery that deletes the surplus detects those itself.
     if (!read && (read.error().code == ErrorCode::kCorrupt || !IsReplicaError(read.error().code))) co_return false;
   }
   co_return true;
@@ -343,7 +359,9 @@ void Repairer::NoteCopied(const Job& job) {
                  .cause = job.cause});
 }
 
-// One recovery takes the copy in and removes the lost replicas from the record, unless it would wait for a member.
+// Returns true if the new copy should be added by a recovery, because that also removes the lost replicas from the
+// record in the same step. Returns false if the recovery would have to wait for a replica on a slow or unhealthy
+// server.
 bool Repairer::Displaces(const pb::ChunkRecord& record) const {
   const auto holds_up = [this](const auto& r) {
     return servers_.IsLive(r.server()) && !servers_.IsDependable(r.server());
@@ -351,7 +369,7 @@ bool Repairer::Displaces(const pb::ChunkRecord& record) const {
   return servers_.RedundancyOf(record).next_copy_displaces() && std::ranges::none_of(record.replicas(), holds_up);
 }
 
-// Makes the copy a replica.
+// Adds the finished copy to the chunk's record as a replica, either directly or through a recovery.
 Task<Status> Repairer::TakeIn(const Job* job) {
   if (job->rescues) co_return co_await copier_.TakeInByRecovery(job, job->source);
   const bool current = !job->behind && writers_.IsQuiet(job->record);
@@ -363,7 +381,8 @@ Task<Status> Repairer::TakeIn(const Job* job) {
   }
   const Status recovered = co_await copier_.TakeInByRecovery(job, InstanceId());
   if (recovered || !current) co_return recovered;
-  // The members may have failed since, and the copy be the last one.
+  // The recovery failed, perhaps because the other replicas have failed since the copy began. The copy is up to date
+  // and may be the last one, so try to add it directly.
   const Result<TxnId> added = co_await driver_.Execute(add, CommitLevel::kDurable);
   co_return added ? Status() : recovered;
 }
@@ -371,12 +390,14 @@ Task<Status> Repairer::TakeIn(const Job* job) {
 Status Repairer::Add(View& view, const Job& job) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job.chunk));
   if (!record) return Fail(ErrorCode::kNotFound, "the chunk was deleted meanwhile");
-  // A raise that has failed since the copy began has changed no bytes: the copy is like a member that it did not reach.
+  // Refuse the copy if the chunk may have changed since the copy began. A `pending_version` left by a failed recovery
+  // is no obstacle: that recovery changed no bytes, and the copy is like a replica that it did not reach.
   if (changed_.at(job.chunk) || record->version() != job.record.version() || writers_.MayBeWritten(*record) ||
       recovery_.Running(job.chunk)) {
     return Fail(ErrorCode::kVersionMismatch, "a client started writing to the chunk meanwhile");
   }
-  // After a restore, an inventory may have added a replica of the same server.
+  // After a restore of the metadata, the target server may meanwhile have reported a replica of this chunk, which was
+  // then added to the record.
   if (!servers_.registry().Find(ServerId(job.target)) || ReplicaOn(*record, ServerId(job.target)))
     return Fail(ErrorCode::kExists, "the target has been removed, or has a replica by now");
   std::vector<pb::ReplicaRecord> replicas(record->replicas().begin(), record->replicas().end());
@@ -384,7 +405,8 @@ Status Repairer::Add(View& view, const Job& job) {
   fresh.set_server(job.target);
   fresh.set_instance(job.instance.value);
   replicas.push_back(fresh);
-  // What is lost with a server goes only once the wanted number is there without it, and by a recovery.
+  // The record still lists any replicas on lost servers: only a recovery removes them, once there are enough others. So
+  // if the record now has too many, queue another repair, which will run that recovery.
   if (replicas.size() > Redundancy::AsRecorded(*record).wanted()) records_.PutWork(view, job.chunk);
   records_.SetReplicas(view, job.chunk, view.MutableChunk(job.chunk), replicas);
   return {};
@@ -393,13 +415,14 @@ Status Repairer::Add(View& view, const Job& job) {
 Status Repairer::EndWork(View& view, ChunkId chunk) {
   TRY_ASSIGN(const pb::WorkRecord* work, view.Get<pb::WorkRecord>(WorkKey(chunk)));
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
-  // A thaw or a recovery may have asked for more meanwhile.
+  // Keep the repair record if the chunk again lacks replicas or has lost blocks. A recovery, or a conversion from
+  // erasure coding, may have requested another repair meanwhile.
   const bool done = !record || (Redundancy::AsRecorded(*record).missing() == 0 && record->lost_blocks().empty());
   if (work && done) view.Delete(WorkKey(chunk));
   return {};
 }
 
-// Nothing is left to do for the chunk: its record of work goes.
+// Forgets a chunk that needs no more repair, and deletes its stored repair record.
 Task<Status> Repairer::Finish(ChunkId chunk) {
   feed_.Settle(chunk);
   parts_.Forget(chunk);
@@ -408,7 +431,8 @@ Task<Status> Repairer::Finish(ChunkId chunk) {
   co_return Status();
 }
 
-// After a copy. Most chunks need no other, and so no second way through the queue.
+// Ends the repair after one copy, if the chunk now has exactly the wanted replicas; otherwise returns kRetry. Most
+// chunks need only one copy, and this saves them a second trip through the queue.
 Task<Result<Repairer::End>> Repairer::FinishIfWhole(ChunkId chunk) {
   bool whole = false;
   auto op = [&](View& view) -> Status {

@@ -1,4 +1,4 @@
-// Repairer: brings chunks that have fewer copies than wanted, or more, to the wanted number.
+// Repairer: adds or deletes replicas until each chunk has the wanted number.
 #pragma once
 
 #include <optional>
@@ -20,29 +20,36 @@ class BadReplicas;
 class PartRepairer;
 class Recovery;
 
-// A background worker over the recorded work (WorkRecord) and the chunks of servers that were away longer than the
-// grace: a new replica is copied from a live one (REPLICATE), and becomes part of the record by a compare-and-set on
-// the version when nobody may be writing, else by a recovery that levels it. What is more than wanted goes (surplus.h),
-// after everything else. Coded chunks go to the PartRepairer. The TransferScheduler says which chunk is next, and when.
-// Replicas of servers that are away within the grace count as copies.
-// Namespace thread; owner: ChunkService.
+// Repairs, in the background, the chunks that have a stored repair record (WorkRecord) and the chunks of servers that
+// have been down longer than the grace period. Within that period, an absent server's replicas still count as copies.
+// The TransferScheduler decides which chunk is next, and when.
+//
+// A new replica is copied from a live one (REPLICATE). If nobody can have written the chunk meanwhile, it is normally
+// added to the chunk's record by a compare-and-set on the version. Otherwise a recovery first makes it equal to the
+// others. Surplus replicas are deleted (surplus.h), normally after the other repairs. Erasure-coded chunks are passed
+// to the PartRepairer. Namespace thread; owner: ChunkService.
 class Repairer : ChunkContext {
  public:
   Repairer(const ChunkContext& context, Recovery& recovery, Copier& copier, PartRepairer& parts, BadReplicas& bad)
       : ChunkContext(context), recovery_(recovery), copier_(copier), parts_(parts), bad_(bad) {}
-  // Reads the recorded work of before a restart, in the background.
+  // Starts queueing, in the background, the repairs that were recorded before the metaserver started.
   void Start() { feed_.Start(); }
   void Add(ChunkId chunk) { scheduler_.repairs().Add(chunk); }
-  // Called often: starts repairs, and looks for servers whose grace is over.
+  // Starts queued repairs, and queues the chunks of servers that have now been down longer than the grace period. Call
+  // often.
   void Tick();
-  // A chunk that cannot be written for want of copies: at once, and waited for.
+  // Repairs a chunk that has too few replicas to be written, bypassing the repair queue, and returns when that attempt
+  // has ended.
   Task<Status> RepairNow(ChunkId chunk);
-  // Brings one chunk to the number that it wants now, as soon as no lost copies wait to be made. False: that can't be
-  // done at present (no server has room, or too few are in reach). Bounded by the caller.
+  // Adds or deletes replicas until the chunk has the number that its record asks for. Its copying yields to the repair
+  // of lost replicas. Returns false if that can't be done now, because no server has room or too few good replicas are
+  // reachable. The caller must limit how many calls run at once.
   Task<Result<bool>> Fit(ChunkId chunk);
-  // The server will not come back: its chunks are copied elsewhere now.
+  // Starts copying a server's chunks elsewhere, without waiting out its grace period. Call when the server will not
+  // come back.
   void Leave(ServerId server) { feed_.Leave(server); }
-  // The chunk was granted for writing, or is being cut: a copy under way is levelled before it counts.
+  // Call when a client is permitted to write the chunk, or it is being truncated. A copy of it that is in progress may
+  // then miss changes, so a recovery must update that copy before it becomes a replica.
   void MayChange(ChunkId chunk) {
     auto it = changed_.find(chunk);
     if (it != changed_.end()) it->second = true;
@@ -53,14 +60,15 @@ class Repairer : ChunkContext {
   struct Job : ReplicaCopy {
     bool gone = false;
     bool catch_up = false;
-    InstanceId stranded;  // see Recovery::TakeStranded
-    size_t counted = 0;   // replicas on servers that are live, or within the grace
-    uint64_t cause = 0;   // event that led to it
+    InstanceId stranded;  // a replica that the last recovery could read but not update, so that it must be copied
+    size_t counted = 0;   // the usable replicas on servers that are up or expected back; for the event's text
+    uint64_t cause = 0;   // the number of the journal event that led to this repair
     Surplus surplus;
   };
   void StartSome();
   Task<void> StartAll();
-  // Queues an unsorted chunk by the failures that it survives.
+  // Reads the record of a queued chunk that has no priority yet, and requeues the chunk by how many more failures it
+  // would survive.
   Task<void> Sort(ChunkId chunk);
   Task<void> Run(ChunkId chunk);
   Task<Status> AwaitTurn(const Transfer* transfer);
@@ -68,12 +76,15 @@ class Repairer : ChunkContext {
   Task<Result<End>> Repair(ChunkId chunk, bool urgent);
   Task<Result<End>> RepairParts(ChunkId chunk, const pb::ChunkRecord* record);
   Status Plan(View& view, Job* job, bool urgent);
-  // Ends what is unfinished of the chunk, or places it anew where nobody has anything of it.
+  // Runs a recovery of the chunk. That completes an interrupted version change, updates outdated replicas, or chooses
+  // new servers for a chunk that has no data anywhere yet.
   Task<Status> Recover(const Job& job);
-  // Has a recovery make all copies equal, and give up that one and those whose servers are away. It makes sure that
-  // enough good ones stay; no client reads from or writes to the one that goes. False: all have stayed.
+  // Runs a recovery that makes the replicas equal, and then removes `job->surplus.instance` and the replicas on absent
+  // servers, provided that enough good ones remain. Clients can no longer read or write a removed replica. Returns
+  // false if the surplus is still there.
   Task<Result<bool>> TrimSurplus(const Job* job);
-  // Has all replicas read that are to stay. False: one is damaged, or has not answered.
+  // Has the chunkservers read and verify the replicas that will remain once the surplus one is deleted. Returns false
+  // if one is corrupt or its server does not answer.
   Task<bool> VerifyStaying(const Job* job);
   void NoteCopied(const Job& job);
   bool Displaces(const pb::ChunkRecord& record) const;
@@ -94,7 +105,8 @@ class Repairer : ChunkContext {
   Turnstile turnstile_{background_};
   bool starting_ = false;
   std::set<ServerId> dead_;
-  std::unordered_map<ChunkId, bool> changed_;  // of running repairs: it may have been written since its copy began
+  // For each chunk under repair: true if it may have been written since its copy began.
+  std::unordered_map<ChunkId, bool> changed_;
 };
 
 }  // namespace shoal::meta

@@ -67,7 +67,8 @@ bool RepairFeed::HasRoom(bool weak_only) const {
 }
 
 // Queues the chunks of all stored repair records. The scan at startup (`first`) also loads the chunks' lists of lost
-// blocks. Health reports are delayed until those lists are loaded, so that scan goes on even if the queue is full.
+// blocks. Health reports are marked as incomplete until those lists are loaded, so that scan goes on even if the queue
+// is full.
 Task<void> RepairFeed::ReadWork(bool first) {
   Pages pages(store_, KeyKind::kWork, kFeedPage);
   bool has_failed = false;
@@ -123,7 +124,7 @@ Task<void> RepairFeed::ReadServer(ServerId server) {
 }
 
 // Queues repairs for the chunks of `server`, page by page, and stops if the server comes back. With `weak_only`, queues
-// only chunks that lack a second copy besides this server's. Returns true if the server has any chunk.
+// only chunks that lack a second copy besides this server's. Returns true if the scan found any chunk on the server.
 Task<bool> RepairFeed::ReadChunksOf(ServerId server, bool weak_only) {
   Pages pages(store_, Key(KeyKind::kByServer, server.value), kFeedPage);
   bool any = false, has_failed = false;

@@ -123,7 +123,9 @@ Status CopiesSetter::Set(View& view, const CallInfo& info, const pb::SetCopiesRe
   const pb::PolicyRecord& policy = policies.Of(policies.NumberOf(*inode));
   if (policy.k()) response->set_code(Shape{policy.k(), policy.m()}.ToString());
   if (!request.copies()) return {};
-  if (!request.has_caller()) {  // programs know no policies: their files get the copies, and no code
+  // Refuse more copies than the policy's erasure code can match, but only to an administrator. A program's request,
+  // which has a caller, knows nothing of policies: its files get the copies, and stay uncoded.
+  if (!request.has_caller()) {
     TRY(CheckCodeKeepsUp(policy, request.copies()));
   }
   response->set_own(true);

@@ -1,4 +1,5 @@
-// CopiesSetter: giving the new number or policy to everything below the path of a run.
+// The part of CopiesSetter that walks a directory tree, and stores a new replica count or storage policy in its inodes
+// and chunks.
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -19,7 +20,7 @@
 namespace shoal::meta {
 namespace {
 
-const size_t kMarkBatch = TestCap<size_t>(64);  // entries or extents
+const size_t kMarkBatch = TestCap<size_t>(64);  // directory buckets or extents handled in one metadata batch
 constexpr Duration kMarkPause = 5s;
 constexpr uint64_t kChunksWithoutRun = 8;
 constexpr int kRunsLookedAt = 64;
@@ -28,8 +29,10 @@ uint32_t PolicyOfFiles(const View& view, const pb::CopiesRun& run) {
   return IsNone(view.file_system().policies.Of(run.policy())) ? 0 : run.policy();
 }
 
-// The inode's number and policy after a run with former ones. A file with other names may lie under other settings.
-// `follows_root`: the directory that was entered has no number of its own.
+// Returns the replica count and policy that the inode should have after it, or a tree that contains it, has moved to
+// another directory. Only values equal to the old directory's are replaced. A file with several hard links keeps its
+// values, since its other names may be under other settings. `follows_root` means that the new directory uses the
+// root's replica count.
 std::pair<uint32_t, uint32_t> AfterArrival(const View& view, const pb::CopiesRun& run, const pb::InodeRecord& inode,
                                            bool follows_root) {
   std::pair after(inode.copies(), inode.policy());
@@ -44,13 +47,16 @@ std::pair<uint32_t, uint32_t> AfterArrival(const View& view, const pb::CopiesRun
 
 }  // namespace
 
-// Small files need no run, of which there would be one for each file that `mv *` moves.
+// Gives a moved inode its new directory's replica count and policy. A large file or a non-empty directory gets a
+// background job (CopiesRun) for its contents. A small file is updated right here, or `mv *` would create a job for
+// each file.
 Status CopiesSetter::Arrive(View& view, InodeId id, InodeId directory, const pb::Storage& left) {
   TRY_ASSIGN(const pb::InodeRecord* entered, NeedInode(view, directory));
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
   const pb::Storage wanted = StorageOf(view, *entered), had = StorageOf(view, *inode);
   pb::Storage former = left;
-  // It may come out of a moved tree before that tree's run has reached it.
+  // The inode may be leaving a tree that was itself moved, before that tree's background job has reached the inode. It
+  // then still has the settings from before that move, so treat those as the inherited ones.
   for (const uint64_t number : unmarked_ | std::views::reverse | std::views::take(kRunsLookedAt)) {
     TRY_ASSIGN(const pb::CopiesRun* run, view.Get<pb::CopiesRun>(CopiesKey(number)));
     if (!run || !run->former_copies()) continue;
@@ -58,7 +64,8 @@ Status CopiesSetter::Arrive(View& view, InodeId id, InodeId directory, const pb:
     if (run->has_policy() && PolicyOfFiles(view, *run) == former.policy() && former.policy() != had.policy())
       former.set_policy(run->former_policy());
   }
-  // A file keeps its policy on the way through a directory without one.
+  // A file keeps its policy while it is in a directory that has none. So if it is leaving such a directory, treat its
+  // present policy as inherited, and let the new directory's policy replace it.
   if (S_ISREG(inode->mode()) && former.policy() == 0) former.set_policy(had.policy());
   const bool follows_root = directory == kRootInode || entered->copies() == 0;
   const bool renumbered =
@@ -68,7 +75,8 @@ Status CopiesSetter::Arrive(View& view, InodeId id, InodeId directory, const pb:
   order.set_former_copies(former.copies());
   order.set_former_policy(former.policy());
   if (renumbered) order.set_copies(wanted.copies());
-  // A directory without a policy asks for none to be undone.
+  // Change the policy only if the new directory has one. Moving into a directory without a policy does not remove the
+  // inode's.
   if (const uint32_t policy = entered->policy() ? entered->policy() : wanted.policy();
       policy && wanted.policy() != former.policy())
     order.set_policy(policy);
@@ -111,15 +119,16 @@ Task<void> CopiesSetter::MarkAll() {
 Task<Status> CopiesSetter::Change(uint64_t id, Step step) {
   auto op = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::CopiesRun* run, view.Get<pb::CopiesRun>(CopiesKey(id)));
-    view.LeaveCaches();  // clients do not go by an inode's number of copies
+    view.LeaveCaches();  // clients don't act on an inode's replica count, so their caches may stay
     return run ? step(view, view.Mutable<pb::CopiesRun>(CopiesKey(id))) : Status();
   };
   CO_TRY(co_await driver_.Execute(op));
   co_return Status();
 }
 
-// One batch for the next inode that is left. It looks on from there: what was done before it leaves nothing to be
-// found.
+// Processes one batch of the next directory or file that job `id` has queued, or records that the job's walk is
+// complete if none is left. The search resumes at `mark_next_`, to skip the queue entries that were already processed
+// and deleted.
 Task<Status> CopiesSetter::MarkSome(uint64_t id) {
   const ScanRange range(mark_next_.empty() ? CopiesLeftKey(id, CopiesStep::kDirectory, 0) : mark_next_,
                         CopiesLeftKey(id, CopiesStep::kChunk, 0));
@@ -127,7 +136,9 @@ Task<Status> CopiesSetter::MarkSome(uint64_t id) {
   if (found.records.empty()) {
     bool all = mark_next_.empty() && found.next.empty();
     mark_next_ = found.next;
-    if (!all) co_return Status();  // directories may have been found that stand before
+    // The walk is complete only if a scan from the start of the queue finds nothing, since directories may have been
+    // queued before the scan position.
+    if (!all) co_return Status();
     Step end = [this, id](View& view, pb::CopiesRun* run) -> Status {
       run->set_marked(true);
       view.OnApplied([this, id](TxnId) { marked_runs_ += unmarked_.erase(id); });
@@ -182,7 +193,8 @@ Task<Status> CopiesSetter::MarkEntries(uint64_t id, InodeId directory, uint64_t 
   co_return co_await Change(id, std::move(step));
 }
 
-// Once when the run is ordered, and again in its turn: an earlier run may have come by in between.
+// Stores the job's policy in inode `id`, if that is the top of the job's tree. This is done when the job is created,
+// and again when it runs, because an earlier job may have overwritten the policy in between.
 Status CopiesSetter::MarkTop(View& view, const pb::CopiesRun& run, InodeId id) {
   if (id.value != run.inode() || !run.has_policy()) return {};
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
@@ -192,12 +204,13 @@ Status CopiesSetter::MarkTop(View& view, const pb::CopiesRun& run, InodeId id) {
   return {};
 }
 
-// A file with more than one chunk is gone through by itself, as a directory is.
+// Stores the job's replica count and policy in one inode. If it is a file whose only chunk is its first, updates that
+// chunk too. A directory, or any other file with chunks, is queued to be processed separately.
 Status CopiesSetter::MarkInode(View& view, pb::CopiesRun* run, InodeId id) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return {};
   const bool directory = S_ISDIR(inode->mode());
-  // Below the root everything follows the root again.
+  // A job on the root directory resets the subdirectories' settings to 0, which means that they follow the root's.
   const bool follows = directory && run->inode() == kRootInode.value;
   uint32_t copies = inode->copies(), policy = inode->policy();
   if (run->former_copies()) {
@@ -229,7 +242,7 @@ Status CopiesSetter::MarkInode(View& view, pb::CopiesRun* run, InodeId id) {
 Task<Status> CopiesSetter::MarkExtents(uint64_t id, InodeId file, uint64_t next) {
   const ScanRange range(ExtentKey(file, next), Key(KeyKind::kExtent, file.value).PrefixEnd());
   CO_TRY_ASSIGN(Store::ScanResult found, co_await store_.Scan(range, kMarkBatch));
-  std::vector<std::pair<uint64_t, ChunkId>> chunks;  // by index
+  std::vector<std::pair<uint64_t, ChunkId>> chunks;  // each chunk with its index in the file
   pb::ExtentRecord extent;
   for (const ScannedRecord& record : found.records) {
     if (extent.ParseFromString(record.value)) chunks.emplace_back(record.key.number(1), ChunkId(extent.chunk()));
@@ -256,7 +269,9 @@ Task<Status> CopiesSetter::MarkExtents(uint64_t id, InodeId file, uint64_t next)
   co_return co_await Change(id, std::move(step));
 }
 
-// A shared chunk follows the file that was marked last. The sweep sees to it that it gets no less safe.
+// Stores the job's policy and replica count in one chunk. A chunk that several files share gets the policy of the file
+// that was processed last. PolicySweeper, which converts chunks to match their policies, avoids making a shared chunk
+// less safe.
 Status CopiesSetter::MarkChunk(View& view, pb::CopiesRun* run, const pb::InodeRecord& inode, uint64_t index,
                                ChunkId chunk) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
@@ -264,7 +279,9 @@ Status CopiesSetter::MarkChunk(View& view, pb::CopiesRun* run, const pb::InodeRe
   const bool applies = run->apply() && inode.policy();
   const bool cools = applies && record->changed_ns() != kDeclaredCold;
   uint32_t policy = applies ? inode.policy() : record->policy();
-  const bool all = !run->former_copies();  // else only of the files that have followed the run
+  // A job for a moved tree (`former_copies` is set) changes only the chunks of files that took its new settings. Any
+  // other job changes all chunks.
+  const bool all = !run->former_copies();
   if (run->has_policy() && (all || inode.policy() == PolicyOfFiles(view, *run)))
     policy = IsCoded(*record) ? run->policy() : PolicyOfFiles(view, *run);
   if (policy != record->policy()) view.MutableChunk(chunk)->set_policy(policy);
@@ -277,7 +294,9 @@ Status CopiesSetter::MarkCopies(View& view, pb::CopiesRun* run, const pb::InodeR
                                 ChunkId chunk) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
   if (!record || record->copies() == run->copies()) return {};
-  if (run->copies() < record->copies()) {  // others that have it keep their copies
+  // Don't lower the replica count of a chunk that a clone or snapshot also uses. Queue the chunk, so that the count is
+  // lowered once they no longer need it.
+  if (run->copies() < record->copies()) {
     TRY_ASSIGN(const bool shared, HasOtherOwners(view, *record));
     if (shared) {
       run->set_shared_chunks(run->shared_chunks() + 1);
@@ -285,7 +304,7 @@ Status CopiesSetter::MarkCopies(View& view, pb::CopiesRun* run, const pb::InodeR
       return {};
     }
   } else if (record->references() > 1) {
-    ListForSettings(view, chunk);  // for the time when this file is gone
+    ListForSettings(view, chunk);  // so that the count can be lowered again when this file is gone
   }
   pb::ChunkRecord* changed = view.MutableChunk(chunk);
   changed->set_copies(run->copies());

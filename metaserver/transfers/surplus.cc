@@ -22,7 +22,8 @@ Surplus FindSurplus(const Chunkservers& servers, const KnownDamage& damage, Chun
       instances.push_back(instance);
     }
   }
-  // Leases run out by the clock: some may have since they were counted.
+  // A server's lease may have expired since `redundancy` counted the live replicas. If too few are live now, delete
+  // none.
   if (!surplus.instance && holders.size() <= redundancy.wanted()) return {.any = true};
   if (!surplus.instance) surplus.instance = instances[PickSurplus(holders)];
   return surplus;

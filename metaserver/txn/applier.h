@@ -24,9 +24,9 @@ class RecordWatcher {
   ~RecordWatcher() = default;
 };
 
-// Builds and submits every write batch of metadata. It also updates in-memory state that is derived from the changed
-// records, such as the totals, and notifies the RecordWatchers, so operations need not do either. Owner: Core;
-// namespace thread.
+// Builds and submits the write batch of each metadata operation. It also updates in-memory state that is derived from
+// the changed records, such as the totals, and notifies the RecordWatchers, so operations need not do either. Owner:
+// Core; namespace thread.
 class Applier {
  public:
   // `primacy` is null if the cluster has no standby metaservers.

@@ -12,8 +12,8 @@
 namespace shoal::meta {
 
 // A group of background tasks and a periodic timer, shared by components that stop together. Calls `tick` ten times a
-// second from Start until destruction. Ticks continue after Stop, because a waiting request may need a tick to wake up.
-// Namespace thread.
+// second from Start until destruction, except while Stop runs. Ticks resume after Stop, because a waiting request may
+// need a tick to wake up. Namespace thread.
 class Background {
  public:
   Background(EventLoop& loop, const Driver& driver, std::function<void()> tick)

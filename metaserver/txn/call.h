@@ -21,7 +21,8 @@ struct Subject {
   InodeId inode;
 };
 
-// An observer that is told of each finished request, for statistics.
+// An observer that is told of finished requests, for statistics. It sees those that came over the network and have a
+// `caller` field.
 class CallCounter {
  public:
   virtual void Count(int method, const pb::Caller& caller, const Subject& subject, Duration latency) = 0;

@@ -1,4 +1,4 @@
-// ChunkHooks: what the namespace asks of the chunks' side (metaserver/chunks/).
+// ChunkHooks: the interface through which the namespace code calls the code that manages chunks and chunkservers.
 #pragma once
 
 #include "common/base/result.h"
@@ -8,75 +8,86 @@
 
 namespace shoal::meta {
 
-// Files whose data is to be made durable. A plain value.
+// A file or directory tree whose data is to be made durable on the chunkservers.
 struct TreeToSync {
   InodeId top;            // a file or a directory
-  uint64_t snapshot = 0;  // 0: the live tree
-  // With a snapshot: a loss of its data after `began` is an error, and the servers had all of it at `recorded`.
+  uint64_t snapshot = 0;  // the snapshot whose files are synced, or 0 for the live tree
+  // Set only for a snapshot. The sync fails if the snapshot's data may have been lost after transaction `began`.
+  // `recorded` is the transaction that recorded the snapshot; by then the chunkservers had received all its data.
   TxnId began, recorded;
-  InodeId root;         // where paths in errors begin; none: errors name inodes
-  SteadyTime deadline;  // for waiting; a search through a large tree goes on beyond it
+  // Paths in error messages are relative to this directory. If it is unset, errors give inode numbers instead.
+  InodeId root;
+  SteadyTime deadline;  // when to stop waiting for servers; the walk of a large tree may go on past it
 };
 
-// Implemented by metaserver/chunks/ (and by fakes in tests). Namespace thread. Functions with a View are parts of an
-// operation: they follow its rules (errors are returned at once, no effects but through the View).
+// The calls that the namespace code makes about chunks and chunkservers. ChunkService implements them, and tests have
+// fakes. A function that takes a View runs inside a metadata operation, which may be restarted. So it must have no
+// effects except through the View, and its caller must return its errors at once. Namespace thread.
 class ChunkHooks : public Component {
  public:
-  // Makes the file `size` long: sets inode.size, drops extents that lie behind it. When
-  // bytes inside a written chunk have to be cut, or more extents go than fit in one batch, it does so through
-  // View::Require, and the operation runs again. The caller has checked permission, sets times and raises `change`.
+  // Sets the file's size, and deletes the extents beyond it. If that must cut bytes out of a written chunk, or delete
+  // more extents than fit in one batch, it runs a job for that through View::Require, and the operation then restarts.
+  // The caller must check permissions, and update the inode's times and change counter.
   virtual Status Truncate(View& view, InodeId id, uint64_t size) = 0;
 
-  // Allocates and grants chunk 0 of a file made in this very operation. False: not now (too few servers): the caller
-  // goes on without. `spare`: see CreateRequest.spare_chunk.
+  // Allocates chunk 0 of a file that this operation has just created, permits the client to write it, and fills
+  // `extent`. Returns false if that is not possible now, as with too few servers; the caller then creates the file
+  // without a chunk. `spare`, if set, is a preallocated chunk to use if it is suitable (CreateRequest.spare_chunk).
   virtual Result<bool> GrantFirstChunk(View& view, InodeId id, ChunkId spare, pb::Extent* extent) = 0;
 
-  // The first (at most `max`) extents of a file, for the answer to an open.
+  // Adds to `extents` the locations of those of the file's first `max` chunks that exist, for the reply to an open.
   virtual Status FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,
                              google::protobuf::RepeatedPtrField<pb::Extent>* extents) = 0;
 
-  // The first extent, for a look-up or a listing: nothing where FillExtents would wait or fail.
+  // Adds the location of the file's first chunk to `extents`, for the reply to a lookup or a listing. Adds nothing if
+  // that would mean waiting, as for the disk or a recovery of the chunk.
   virtual Status OfferExtent(View&, const pb::Caller&, InodeId, google::protobuf::RepeatedPtrField<pb::Extent>*) {
     return {};
   }
 
-  // Deletes one extent of a file that is gone, and what belongs to its chunk; at most 16 changed keys. The extent
-  // may be gone already. The inode record need not exist any more.
+  // Deletes one extent of a deleted file, and also its chunk unless a clone or snapshot still uses that. The extent and
+  // the inode record need not exist any more.
   virtual Status DropExtent(View& view, InodeId id, uint64_t index) = 0;
 
-  // An inode has got its name in `directory`, coming from one that stored files as `former`. What it had from that one,
-  // it takes from the new one, and so does all below it.
+  // Call when an inode has moved into `directory` from a directory whose replica count and storage policy were
+  // `former`. Replaces the settings that the inode inherited there with those of `directory`, and has the same done for
+  // everything below the inode.
   virtual Status Arrive(View&, InodeId, InodeId /*directory*/, const pb::Storage& /*former*/) { return {}; }
 
-  // A past extent that named this shared chunk is deleted.
+  // Releases one reference to a shared chunk, and deletes the chunk if that was the last. Call when deleting a
+  // snapshot's extent that points to the chunk.
   virtual Status DropReference(View&, ChunkId) { return {}; }
-  // An error says why no chunk may become shared now.
+  // Returns an error, with the reason, if chunks can't be shared with a new snapshot or clone right now.
   virtual Status CheckCanShare() const { return {}; }
-  // While held, no truncation begins to cut a chunk. `FilesBeingCut`: where one is under way.
+  // HoldCuts(true) keeps new multi-step truncations, which cut chunks on the chunkservers, from starting until
+  // HoldCuts(false). FilesBeingCut returns the files in which one is already under way.
   virtual void HoldCuts(bool) {}
   virtual std::vector<InodeId> FilesBeingCut() const { return {}; }
-  // The extents of an open file for which the session may hold a write grant.
+  // Returns the indices of an open file's chunks that the session may have permission to write.
   virtual Result<std::vector<uint64_t>> GrantedIndices(View&, SessionId, InodeId) { return {}; }
-  // See TreeSync (metaserver/writes/tree_sync.h).
+  // Makes the data of a file or directory tree durable on the chunkservers. See metaserver/writes/tree_sync.h for the
+  // errors.
   virtual Task<Status> SyncTree(TreeToSync) { co_return Status(); }
-  // How much file data with so many copies must go until a tenth of the space is free. 0 also while servers are
-  // missing.
+  // Returns how many bytes of file data, stored with the given number of replicas, must be deleted for a tenth of the
+  // cluster's space to be free. Returns 0 while a chunkserver is down but expected back.
   virtual uint64_t BytesShort(uint32_t) const { return 0; }
 
-  // Of the cluster's chunkservers that are dead, or not connected to this metaserver.
+  // Returns the addresses of the cluster's chunkservers that are dead, or not connected to this metaserver.
   virtual std::vector<std::string> AddressesOfAbsentServers() const { return {}; }
 
-  // An error: files are lost. What `shoal status` and /healthz say of the chunks.
+  // Returns an error if some file data is lost. /healthz reports it.
   virtual Status Health() const { return {}; }
 
-  // All chunkservers to which a client can't connect now. Addresses at which there is none go into `not_serving`.
+  // Records a client's report of all the chunkserver addresses to which it can't connect now. Those at which no live
+  // chunkserver is registered are added to the last argument.
   virtual void SessionSays(SessionId, const google::protobuf::RepeatedPtrField<pb::Unreachable>&,
                            google::protobuf::RepeatedPtrField<std::string>*) {}
-  // The chunkserver at that address may have held up a call of a client.
+  // Records a client's report that the chunkserver at this address may have delayed one of its calls.
   virtual void NoteLate(const std::string&) {}
-  // Adds the addresses of chunkservers that run, but get no lease.
+  // Adds the addresses of the chunkservers that are running but suspended from service, as for being too slow or
+  // unreachable.
   virtual void FillLeftOut(google::protobuf::RepeatedPtrField<std::string>*) const {}
-  // The session is gone: its grants are, too.
+  // Forgets which chunkservers the session's client could not reach. Call when the session has ended.
   virtual void SessionEnded(SessionId session) = 0;
 };
 

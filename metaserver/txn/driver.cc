@@ -71,7 +71,7 @@ std::unique_ptr<Call> Driver::NewCall(pb::Method method) const {
 
 // ---- slots ----
 
-// The file that a remembered request has opened, if it was one that opens.
+// Returns the file that the request saved in `record` opened, or no inode if its method opens none.
 static InodeId OpenedBy(const pb::SlotRecord& record) {
   const bool opens = HasTrait(static_cast<pb::Method>(record.method()), kOpens);
   pb::OpenResponse response;
@@ -130,7 +130,8 @@ Driver::SlotStep Driver::TakeSlot(Execution& x) {
     x.serialized = slot.response;
     x.txn = slot.txn;
     x.replayed = true;
-    // Opened before a restart, and not told of by the client, which does not know it yet.
+    // If the saved request opened a file before a metaserver restart, the count of that open was lost, and the client,
+    // which never got the reply, may not have reported it. Count it now.
     InodeId opened = std::exchange(slot.opened, InodeId{});
     if (opened && !x.applicant.recipe && !caller.open_reported()) sources_.sessions.AddOpen(session->id, opened);
     return SlotStep::kDone;
@@ -242,7 +243,7 @@ Task<Status> Driver::Prepare(Needs needs, SteadyTime deadline, bool* read_failed
     if (!fetched) *read_failed = true;
   }
   if (needs.busy || needs.prerequisite) {
-    // What takes too long goes on without this request, which must give its slot back.
+    // Wait in a separate task. If the deadline passes, that task goes on, while this request fails and frees its slot.
     auto ended = std::make_shared<OneShot<Status>>(env_.loop);
     tasks_.Spawn(RunPrerequisites(std::move(needs.busy), std::move(needs.prerequisite), ended));
     std::unique_ptr<EventLoop::Timer> timer;
@@ -319,10 +320,12 @@ Task<void> Driver::ServeSteps(StepsMethod* method, Request request) {
   if (ready) ready = gate_->Admit(Stage::kParsed, applicant);
   const pb::Caller* caller = call->caller();
   if (ready && MustWaitForTurn(applicant)) ready = co_await turns_.Wait(caller, request.deadline());
-  // Not before its turn: an earlier request of the client may open the way. Other callers have nothing to be checked
-  // in a view, and are spared it.
+  // If the caller's client key sets its user or confines it to a directory, check that it may reach the request's
+  // inodes. Do so only now that the client's earlier requests have run, since one of them may have given it access.
+  // Other callers need no such check, and are spared the extra operation.
   static_assert(ChecksOnly(Check::kReach, Origin::kTaskRequest, {Stage::kAttempt}));
-  static_assert(ChecksOnly(Check::kNone, Origin::kTaskRequest, {Stage::kCommit}));  // only its steps commit
+  // A multi-step request has no commit of its own to check; only its steps commit.
+  static_assert(ChecksOnly(Check::kNone, Origin::kTaskRequest, {Stage::kCommit}));
   if (ready && caller && (caller->squashed() || caller->root())) {
     auto check = [&](View& view) { return gate_->Admit(Stage::kAttempt, applicant, &view); };
     Result<TxnId> reached = co_await Execute(check, CommitLevel::kLogged, request.deadline());
@@ -377,7 +380,7 @@ void Driver::HandleRequest(Operation* operation, Request request) {
   if (x->status) x->status = gate_->Admit(Stage::kParsed, x->applicant);
   if (!x->status) return Answer(std::move(x));
   if (MustWaitForTurn(x->applicant)) return tasks_.Spawn(ServeSlowly(std::move(x)));
-  // Most requests are done in one attempt: no coroutine for them.
+  // Most requests finish in one attempt, so make the first attempt directly, without the cost of a coroutine.
   if (operation->kind == OpKind::kMutation && x->caller().sequence() != 0) {
     SlotStep step = TakeSlot(*x);
     if (step == SlotStep::kDone) return Answer(std::move(x));
@@ -431,7 +434,7 @@ void Driver::Send(Execution& x, const Status& reached) {
   x.request->Answer(x.call->response(), Payload(), x.txn);
 }
 
-// ---- inside ----
+// ---- operations without a network request ----
 
 Task<Result<TxnId>> Driver::Execute(FunctionRef<Status(View&)> run, CommitLevel level,
                                     std::optional<SteadyTime> deadline) {
@@ -475,8 +478,9 @@ Task<Result<TxnId>> Driver::ExecuteAs(Origin origin, const pb::Caller* caller, F
   co_return txn;
 }
 
-// A client that hands in late finds the counter and the times of its file advanced, if the metaserver has presumed a
-// write by it meanwhile. That is no loss. A grant's answer has no attributes, and must still be the same.
+// Returns true if a replayed request may harmlessly give another reply than it first did. When a client is late to
+// reconnect, the metaserver assumes that it wrote the file, and advances the file's change counter and times. Those
+// then differ in the reply, although nothing was lost. GRANT_WRITE is not excused, because its reply has no attributes.
 static bool FollowsPresumedWrite(const View::Sources& sources, const Applicant& replay) {
   const Session* session = sources.sessions.Find(replay.call->session());
   const StoreEntry* file = sources.store.Find(InodeKey(InodeId(replay.call->named().inode)));
@@ -493,7 +497,7 @@ Task<Result<TxnId>> Driver::Again(SessionId session, const pb::HandedIn* done, S
   bool parsed = x.call->request().ParseFromString(done->request()) && earlier.ParseFromString(done->response());
   const pb::Caller& caller = x.caller();
   if (!parsed || caller.session() != session.value || caller.sequence() == 0) co_return Fail(ErrorCode::kBadMessage);
-  if (!earlier.has_recipe()) co_return TxnId();  // it has changed nothing
+  if (!earlier.has_recipe()) co_return TxnId();  // the original changed nothing, so there is nothing to replay
   x.applicant.recipe = &earlier.recipe();
   CO_TRY(gate_->Admit(Stage::kParsed, x.applicant));
   co_await Drive(&x);

@@ -1,4 +1,4 @@
-// The driver: runs operations over Views, and answers requests with what they made.
+// Driver: runs metadata operations, commits their changes, and answers the requests.
 #pragma once
 
 #include <functional>
@@ -26,33 +26,36 @@ namespace shoal::meta {
 
 enum class OpKind {
   kRead,      // changes nothing
-  kMutation,  // remembered by (slot, sequence) when the caller gives a sequence
+  kMutation,  // may change metadata; if the request has a sequence number, its reply is saved for retries
 };
 
-// Runs every operation: admission (gate.h), idempotency, attempts (fetch what is cold, wait, run again), one batch per
-// success, answers when logged, metrics by method. Owner: Core. Namespace thread.
+// Runs every metadata operation. It applies the admission checks (gate.h), and answers a retried request from the saved
+// reply. If an operation needs an uncached record or must wait, the driver fetches or waits, and runs it again from the
+// start. The changes of the successful run are committed as one atomic batch, and the reply is sent once that batch is
+// in the log. Also keeps metrics for each RPC method. Owner: Core. Namespace thread.
 class Driver final : public Component {
  public:
-  // `tasks`: all that Stop waits for.
+  // Stop waits for all coroutines in `tasks`.
   Driver(const Environment& env, Dispatcher& dispatcher, const View::Sources& sources, Applier& applier,
          TaskGroup& tasks);
   ~Driver() override;
-  // Both before the first operation.
+  // Call both of these before the first operation runs.
   void SetGate(Gate* gate) { gate_ = gate; }
   void SetCounter(CallCounter* counter) { counter_ = counter; }
-  // Parts of every operation that changes something (View::MarkWritten too), whatever its origin. They run last, and
-  // add the records that follow from the others.
+  // Registers a function that runs at the end of every operation that changes a record or calls View::MarkWritten,
+  // including the metaserver's own operations. It can add records that are derived from the operation's changes.
   void AddTrigger(std::function<Status(View&)> trigger) { triggers_.push_back(std::move(trigger)); }
-  // Refuses new requests, ends those that wait, and returns when none is left.
+  // Makes new and waiting requests fail, and returns when all requests and background tasks have ended.
   Task<void> Stop() override;
 
-  // Registers a method that is one operation: Status Run(View&, const Request&, Response&), a plain function. Its
-  // request has a `caller` of a live session.
+  // Registers the plain function `run` as the handler of an RPC method that is a single metadata operation. If the
+  // request has a `caller` field, that must name a live session.
   template <typename Req, typename Resp>
   void On(pb::Method method, OpKind kind, Status (*run)(View&, const Req&, Resp&)) {
     Add(method, kind, std::make_unique<TypedOp<Req, Resp, decltype(run)>>(run));
   }
-  // Same, a plain function that is given an object (which lives until the driver has stopped).
+  // Registers a single-operation RPC method whose handler is a plain function that also receives `object`. The object
+  // must live until the driver has stopped.
   template <typename Req, typename Resp, typename Object>
   void On(pb::Method method, OpKind kind, const Object* object,
           Status (*run)(const Object&, View&, const Req&, Resp&)) {
@@ -61,7 +64,8 @@ class Driver final : public Component {
     };
     Add(method, kind, std::make_unique<TypedOp<Req, Resp, decltype(bound)>>(bound));
   }
-  // Same, a member of such an object.
+  // Registers a single-operation RPC method whose handler is a member function of `object`. The object must live until
+  // the driver has stopped.
   template <typename Req, typename Resp, typename Object>
   void On(pb::Method method, OpKind kind, Object* object, Status (Object::*run)(View&, const Req&, Resp&)) {
     auto bound = [object, run](View& view, const Req& request, Resp& response) {
@@ -69,9 +73,10 @@ class Driver final : public Component {
     };
     Add(method, kind, std::make_unique<TypedOp<Req, Resp, decltype(bound)>>(bound));
   }
-  // Registers a method that takes several steps: a coroutine that runs operations with Execute. Never remembered, so
-  // it must be harmless when run twice. Returns the transaction that its answer rests on. Object, request and response
-  // outlive it. Where the request has a `caller`, it must be of a live session.
+  // Registers an RPC method that takes several steps. Its handler is a coroutine that runs operations with Execute, and
+  // returns the transaction on which its reply depends. The reply is not saved for retries, so the handler must be safe
+  // to run twice. The object, request and response outlive the coroutine. If the request has a `caller`, that must name
+  // a live session.
   template <typename Req, typename Resp, typename Object>
   void OnTask(pb::Method method, Object* object, Task<Result<TxnId>> (Object::*run)(CallInfo, const Req&, Resp&)) {
     auto bound = [object, run](CallInfo info, const Req& request, Resp& response) {
@@ -79,7 +84,7 @@ class Driver final : public Component {
     };
     Add(method, std::make_unique<TypedTask<Req, Resp, decltype(bound)>>(bound));
   }
-  // Same, a plain function that is given the object.
+  // Registers a multi-step RPC method whose handler is a plain coroutine function that receives `object`.
   template <typename Req, typename Resp, typename Object>
   void OnTask(pb::Method method, const Object* object, Task<Result<TxnId>> (*run)(const Object&, const Req&, Resp&)) {
     auto bound = [object, run](const CallInfo&, const Req& request, Resp& response) {
@@ -88,14 +93,14 @@ class Driver final : public Component {
     Add(method, std::make_unique<TypedTask<Req, Resp, decltype(bound)>>(bound));
   }
 
-  // Runs an operation of the metaserver itself, as root, in one batch; ends when the batch has come to `level`.
-  // `run` may be run several times.
+  // Runs one of the metaserver's own operations, as root, and commits its changes as one atomic batch. Returns when the
+  // batch is logged or durable, as `level` says. `run` may be called several times.
   Task<Result<TxnId>> Execute(FunctionRef<Status(View&)> run, CommitLevel level = CommitLevel::kLogged,
                               std::optional<SteadyTime> deadline = std::nullopt);
-  // The same for a report, which changes nothing. It also succeeds when what it has read can't be written any more, as
-  // reports are needed most then.
+  // Runs a read-only operation for a report. Unlike Execute, it treats kReadOnly as success. So reports still work when
+  // changes that they have read can't be committed any more, which is when they are needed most.
   Task<Status> Inspect(FunctionRef<Status(View&)> run);
-  // An operation that only reads one record, and gives a copy. Nothing: there is none.
+  // Reads one record in an operation of its own. Returns a copy, or nullopt if the record does not exist.
   template <typename T>
   Task<Result<std::optional<T>>> Read(Key key) {
     std::optional<T> copy;
@@ -107,30 +112,36 @@ class Driver final : public Component {
     CO_TRY(co_await Execute(read));
     co_return std::move(copy);
   }
-  // As Execute, for one of many batches in a row: it ends in the turn after its batch was submitted. The caller waits
-  // for the commit after a bounded number of them, and before it tells anybody.
+  // Runs one of the metaserver's own operations without waiting for its commit, for a job that writes many batches in a
+  // row. Returns after yielding once to the event loop. The caller must wait for the commit after a bounded number of
+  // batches, and before it reports the result to anyone.
   Task<Result<TxnId>> Submit(FunctionRef<Status(View&)> run) {
     return ExecuteAs(Origin::kInternal, &root_, run, std::nullopt, SteadyTime::max());
   }
-  // As Submit, but checks the permissions of `caller`, and first recalls the clients' leases on the inodes that change.
-  // `caller` has no session, so it is given no lease. It must outlive the task.
+  // Runs an operation without waiting for its commit, as Submit does, but with the permissions of `caller`. Clients'
+  // cache leases on the inodes that change are recalled first. `caller` has no session, so it is given no lease. It
+  // must outlive the task.
   Task<Result<TxnId>> SubmitFor(const pb::Caller* caller, FunctionRef<Status(View&)> run) {
     return ExecuteAs(Origin::kOnBehalf, caller, run, std::nullopt, SteadyTime::max());
   }
 
-  // Makes a slot of Session::slots known, if there are such a session and slot.
+  // Loads the saved reply of one of a session's request slots into Session::slots, unless it is there already. Does
+  // nothing if there is no such session or slot.
   Task<Status> LoadSlot(SessionId id, uint32_t number);
 
-  // For tests and for the few that have a Caller but no request: as a client's request, without a network.
-  // `response` gets the serialized answer. Uses the slot when caller.sequence() is not 0.
+  // Runs `method` as if a client had sent the serialized `request`, but without the network, and stores the serialized
+  // reply in `response`. For tests and callers in this process. As for a client, a change whose request has a sequence
+  // number executes only once.
   Task<Result<TxnId>> Run(pb::Method method, std::string request, std::string* response);
 
-  // The same for a caller that is not one of the Core's own tasks: Stop waits for it.
+  // Calls Run in a task that Stop waits for. Use it from a coroutine that the driver's task group does not already
+  // track.
   Task<Result<TxnId>> RunCounted(pb::Method method, std::string request, std::string* response);
 
-  // What a session's request did, once more after a power cut (hand_in.h): with the same ids and time. Nothing is done
-  // when the state has it. Returns its transaction (0: there was nothing to do). Errors: it can't be done, or ended
-  // differently (kStale): what could be done was. `done` lives until the end.
+  // Replays a client's request whose changes the metaserver may have lost in a power cut (hand_in.h), with the original
+  // ids and time. Returns the replay's transaction, or 0 if the request had changed nothing or its changes were not
+  // lost. Fails if the request can't be executed now. Also fails, with kStale, if the result differs from the original;
+  // the replay's changes are then kept. `done` must outlive the task.
   Task<Result<TxnId>> Again(SessionId session, const pb::HandedIn* done, SteadyTime deadline);
 
   // Spawns background work that Stop waits for.
@@ -139,29 +150,29 @@ class Driver final : public Component {
   EventLoop& loop() const { return env_.loop; }
   Turns& turns() { return turns_; }
 
-  // One method's numbers.
+  // The metrics of one RPC method.
   struct MethodStats {
     Counter* calls;
     Counter* errors;
     Histogram* latency;
   };
   MethodStats& method_stats(pb::Method method);
-  // An empty request of this method; null: it is not registered.
+  // Returns a new Call with an empty request for `method`, or null if the method is not registered.
   std::unique_ptr<Call> NewCall(pb::Method method) const;
 
  private:
-  // A registered method that is one operation.
+  // A registered RPC method that is a single metadata operation.
   struct Operation {
     OpKind kind;
     std::unique_ptr<OpCall> call;
     MethodStats stats;
   };
-  // One that takes several steps.
+  // A registered RPC method whose handler is a coroutine that may run several operations (OnTask).
   struct StepsMethod {
     std::unique_ptr<TaskCall> call;
     MethodStats stats;
   };
-  // One request for an operation on its way.
+  // The state of one request for a single-operation method, from its arrival to its reply.
   struct Execution {
     Execution(Operation* of, Origin origin, pb::Method method)
         : operation(of), call(of->call->New()), applicant{origin, method, call.get()} {}
@@ -171,14 +182,14 @@ class Driver final : public Component {
     const pb::Caller& caller() const { return *call->caller(); }
     std::optional<Request> request;
     SteadyTime start = std::chrono::steady_clock::now(), deadline;
-    bool remembered = false;  // uses its slot
-    bool replayed = false;    // `serialized` is the remembered answer
-    std::string serialized;   // the answer, where remembered
+    bool remembered = false;  // the request occupies a slot of its session, where its reply is saved for retries
+    bool replayed = false;    // the request is a retry, and `serialized` is the saved reply
+    std::string serialized;   // the serialized reply, if it was needed for saving or was found saved
     Status status;
-    TxnId txn;  // what the answer rests on
+    TxnId txn;  // the transaction that must be committed before the reply is sent
     bool durable = false;
-    bool read_failed = false;  // see View::GetOptional
-    bool superseded = false;   // its slot has answered a later request
+    bool read_failed = false;  // fetching an optional record failed, so run without it (View::GetOptional)
+    bool superseded = false;   // a later request has already used this request's slot
   };
   enum class SlotStep { kRun, kDone, kJoin, kLoad };
 
@@ -189,31 +200,38 @@ class Driver final : public Component {
 
   void HandleSteps(StepsMethod* method, Request request);
   Task<void> ServeSteps(StepsMethod* method, Request request);
-  // Without a network.
+  // Runs a multi-step method for a caller in this process (Run).
   Task<Result<TxnId>> RunSteps(StepsMethod* method, Applicant applicant, std::string request, std::string* response);
 
   void HandleRequest(Operation* operation, Request request);
-  // The next step towards the slot: kRun (it is ours), kDone (the answer is there), or what to wait for.
+  // Tries to claim the session's request slot for `x`. Returns kRun if it is claimed, and kDone if `x` now has a saved
+  // reply or an error. kJoin means to wait for the request that is running in the slot, and kLoad to load the slot's
+  // record first.
   SlotStep TakeSlot(Execution& x);
-  SlotState* FindSlot(Session& session, uint32_t number);  // null: it must be loaded
+  SlotState* FindSlot(Session& session, uint32_t number);  // returns null if the slot's record must be loaded first
   void LeaveSlot(Execution& x);
   bool MustWaitForTurn(const Applicant& applicant) const;
   bool IsAnsweredEarly(const pb::Caller& caller) const;
-  // What every attempt is, whatever its origin. If that succeeds and the view is not abandoned, it may be applied.
+  // Makes one attempt at an operation: runs the admission checks, `run`, and the triggers. The view's changes may be
+  // applied if this succeeds and the view is not abandoned (waiting to be retried).
   Status Attempt(const Applicant& applicant, View& view, FunctionRef<Status(View&)> run);
-  // One attempt of a request; false: abandoned, and `needs` says for what.
+  // Makes one attempt at a request, and applies its changes if it succeeds. Returns false if the request must be
+  // retried; `needs` then says what to fetch or wait for.
   bool TryCall(Execution& x, Needs* needs);
   Task<Result<TxnId>> ExecuteAs(Origin origin, const pb::Caller* caller, FunctionRef<Status(View&)> run,
                                 std::optional<CommitLevel> level, SteadyTime deadline);
-  // Adds what the client needs to have it executed again.
+  // Appends to the serialized `response` the time and ids that the operation used. The client needs them to replay the
+  // request after a power cut.
   void AddRecipe(const View& view, std::string* response);
   Task<Status> Prepare(Needs needs, SteadyTime deadline, bool* read_failed);
   Task<void> RunPrerequisites(std::optional<InodeId> busy, Prerequisite prerequisite,
                               std::shared_ptr<OneShot<Status>> ended);
-  // From the slot to the end.
+  // Runs a request to its result: waits for the client's earlier asynchronous requests, claims its slot, and makes
+  // attempts until one completes. Does not send the reply.
   Task<void> Drive(Execution* x);
   Task<void> ServeSlowly(std::unique_ptr<Execution> x);
-  Task<void> ServeAgain(std::unique_ptr<Execution> x, Needs needs);  // after an abandoned first attempt
+  // Finishes and answers a request whose first attempt had to stop for `needs`.
+  Task<void> ServeAgain(std::unique_ptr<Execution> x, Needs needs);
   void Answer(std::unique_ptr<Execution> x);
   CommitLevel LevelOf(const Execution& x) const;
   static void Send(Execution& x, const Status& reached);
@@ -231,7 +249,7 @@ class Driver final : public Component {
   std::unordered_map<int, std::unique_ptr<StepsMethod>> steps_;
   std::unordered_map<int, MethodStats> stats_;
   pb::Caller root_;
-  pb::AnyResponse recipe_;  // reused
+  pb::AnyResponse recipe_;  // scratch message for AddRecipe, reused to save allocations
   bool stopping_ = false;
 };
 

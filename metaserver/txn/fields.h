@@ -92,9 +92,9 @@ inline InodeId InodeOf(const pb::OpenResponse& r) { return InodeId(r.attr().inod
 inline InodeId InodeOf(const pb::UnlinkResponse& r) { return InodeId(r.attr().inode()); }
 
 // Clears the response fields that may legitimately differ when a request is replayed after a metaserver crash. These
-// are fields that don't come from stored records (liveness and addresses of servers, data tied to a lease), and fields
-// that change in the background (the wanted number of copies, the number of blocks with data). The driver refuses to
-// register a mutating method whose response has no overload here.
+// are mainly fields that don't come from stored records (liveness and addresses of servers, data tied to a lease), and
+// fields that change in the background (the wanted number of copies, the number of blocks with data). The driver
+// refuses to register a mutating single-operation method whose response has no overload here.
 void ClearIncidental(pb::AttrResponse* response);
 void ClearIncidental(pb::OpenResponse* response);
 void ClearIncidental(pb::UnlinkResponse* response);

@@ -32,7 +32,9 @@ struct Life {
   int64_t restored_ns = 0;
   uint64_t id = 0;
   bool reconciled = true;
-  std::vector<pb::LifeRecord::Gap> gaps{};  // ranges of transaction numbers that earlier restarts skipped
+  // Ranges of transaction numbers that earlier restarts skipped. Only restarts after which some client did not
+  // reconnect in time are listed.
+  std::vector<pb::LifeRecord::Gap> gaps{};
   ExpiryClock clock{};
 };
 

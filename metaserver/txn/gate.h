@@ -35,8 +35,8 @@ enum class Check : uint8_t {
   kRunning,  // the metaserver is not stopping
   // Checks that the caller's session is alive, and renews it. Also refuses a request that would modify a snapshot.
   kSession,
-  // If the caller uses a restricted client key, checks that the key is valid and that the session belongs to it. The
-  // request then runs as the key's user.
+  // If the caller uses a restricted client key, checks that the key is valid and that the session belongs to it. If the
+  // key remaps user ids, the request then runs as the remapped user.
   kKey,
   // Checks a request that a client replays after a power cut. If the session belongs to a restricted client key, that
   // key must pass the kKey check and allow the method, and the data sent for the replay must carry the metaserver's

@@ -89,9 +89,13 @@ struct Session {
   bool knows_owners = false;
   bool must_not_buffer = false;  // the client must not buffer writes (Mode::StopBuffering)
   bool answers_early = false;    // the client may complete operations before the metaserver has answered them
-  bool unbuffered = false;       // the client has learned that disk space is short, and has flushed its buffered writes
-  bool paused = false;           // a snapshot is being taken, so the client gets no exclusive lease
-  uint64_t grants = 0;           // how often this metaserver has permitted the client to write a chunk
+  // The client has acknowledged a notice to stop buffering writes, as when disk space is short, and has flushed its
+  // buffered writes.
+  bool unbuffered = false;
+  // A snapshot is being taken, so the client gets no exclusive lease. Set only for an old client, which does not know
+  // snapshots.
+  bool paused = false;
+  uint64_t grants = 0;  // how often this metaserver has permitted the client to write a chunk
   // The client reconnected with files still open, so it may hold leases and chunk write permissions from before a
   // restart, of which this metaserver has no record.
   bool claimed_opens = false;
@@ -118,8 +122,8 @@ struct Session {
   uint32_t client_key = 0;  // serial number of the client key; 0 for the cluster key
   // What the client key allows. After a metaserver restart, null until the client has reconnected.
   std::shared_ptr<const pb::ClientRights> rights;
-  // For each file that the client has opened since the metaserver started, the access (such as read or write) that its
-  // opens were granted. See permission.h.
+  // For each file that the client has opened since the metaserver started and still has open, the access (such as read
+  // or write) that its opens were granted. See permission.h.
   std::unordered_map<InodeId, uint32_t> permitted;
   std::vector<uint64_t> keys;  // Ids (KeyId) of the secrets in the client's key file, as the client reported them.
 };

@@ -12,7 +12,9 @@
 
 namespace shoal::meta {
 
-constexpr int kReadHere = 16;  // records of one attempt; more would hold up other requests for too long
+// The most records that one attempt at an operation reads from LevelDB on the namespace thread. More would delay other
+// requests for too long.
+constexpr int kReadHere = 16;
 constexpr size_t kFewChanges = 32;
 
 View::View(const Sources& sources, const pb::Caller* caller, int64_t now_ns, bool answered, const pb::Recipe* recipe)
@@ -62,8 +64,9 @@ bool View::FindStored(const Key& key, const Message& prototype, bool fetch, cons
       return true;
     }
   }
-  // Reading it takes less than handing it to another thread. But a write may hold LevelDB's mutex while it begins a new
-  // log, which syncs the old one (DBImpl::MakeRoomForWrite in its db/db_impl.cc).
+  // Try to read the record on this thread, which is quicker than passing it to a reader thread if it needs no disk
+  // access. Don't try while a commit is being written: the write may hold LevelDB's mutex while it starts a new log and
+  // syncs the old one (DBImpl::MakeRoomForWrite in LevelDB's db/db_impl.cc).
   if (read_here_ < kReadHere && needs_.cold.empty() && !sources_.commit.IsWriting()) {
     ++read_here_;
     if (const StoreEntry* read = sources_.store.ReadCached({key, &prototype})) {
@@ -91,7 +94,8 @@ bool View::FindInSnapshot(const Key& key, const Message& prototype, bool fetch, 
   if (!version) return true;
   const Key past = PastKey(version->holder(), key);
   if (!FindStored(past, prototype, fetch, message)) return false;
-  if (!*message && fetch) needs_.prerequisite = [past] { return ReportMissing(past); };  // it would pass for a hole
+  // The snapshot's saved record is missing. Fail with kCorrupt, or a missing extent would be read as a hole.
+  if (!*message && fetch) needs_.prerequisite = [past] { return ReportMissing(past); };
   return *message != nullptr;
 }
 
@@ -203,7 +207,8 @@ Result<uint64_t> View::NewId(int which) {
   return *id;
 }
 
-// The count, then the servers, all under the kind of servers: operations of sessions make none.
+// Records the chosen servers for a replay of this request: first their count, then their ids. All are tagged as kServer
+// ids. That is unambiguous, since a client's request never allocates a server id.
 void View::NotePlaced(const std::vector<ServerId>& servers) {
   numbers_.push_back(servers.size() << 3 | IdAllocator::kServer);
   for (ServerId server : servers) numbers_.push_back(static_cast<uint64_t>(server.value) << 3 | IdAllocator::kServer);
@@ -219,10 +224,12 @@ Result<std::vector<ServerId>> View::PlacedThen() {
   return servers;
 }
 
-// Another client may have made a file with it already, and tell of it later.
+// Fails if the inode number `chosen` is reserved for another client. That client may already have created a file with
+// the number, and not yet have sent the request.
 static Status CheckNotReserved(const SessionTable& sessions, const Session* taker, InodeId chosen) {
   for (const auto& [id, session] : sessions.all()) {
-    const bool same = taker && session->client_uuid == taker->client_uuid;  // in a session that ends
+    // Numbers that are reserved for an earlier session of the same client may be used.
+    const bool same = taker && session->client_uuid == taker->client_uuid;
     if (!same && session->inodes.Contains(chosen))
       return Fail(ErrorCode::kInvalidArgument,
                   fmt::format("inode number {:x} is reserved for another client", chosen.value));
@@ -230,7 +237,9 @@ static Status CheckNotReserved(const SessionTable& sessions, const Session* take
   return {};
 }
 
-// After a restart nobody remembers what was reserved for whom: then the store says whether it was used.
+// Accepts an inode number that the client chose from those reserved for it. A restart loses the reservations. So a
+// number outside the session's known ranges is also accepted, if no other client has reserved it and no stored record
+// uses it.
 Result<InodeId> View::TakeInodeId(InodeId chosen) {
   if (!sources_.ids.IsGiven(IdAllocator::kInode, chosen.value)) {
     return Fail(ErrorCode::kInvalidArgument, fmt::format("inode number {:x} was never reserved", chosen.value));

@@ -252,7 +252,7 @@ void Cloner::Share(View& view, const Job& job, uint64_t index, ChunkId chunk) {
     records_.PutWork(view, chunk);
   }
   // A shared chunk can have only one storage policy. If the chunk's has an erasure code, switch to the target file's
-  // policy if that tolerates more failures.
+  // policy if that is safer: it drops the `less_safe` option or, with that option unchanged, has more parity parts.
   const pb::PolicyRecord &had = view.file_system().policies.Of(record->policy()),
                          &wanted = view.file_system().policies.Of(policy);
   if (had.k() &&

@@ -14,8 +14,9 @@ namespace shoal::meta {
 class Mode;
 
 // Makes a range of the target file share the source file's chunks. Other clients' leases are recalled, and both files
-// then stay locked (BusyTable) until the last batch, so the source is cloned as of one instant. A chunk that a client
-// may still be allowed to write first gets a new version, which locks that writer out.
+// then stay locked (BusyTable) until the last batch, so the source is cloned as of one instant. A source in a snapshot
+// needs no lock. A chunk that a client may still be allowed to write first gets a new version, which locks that writer
+// out.
 // The target grows with each batch, so a crash leaves the range partly cloned, and the request may be repeated.
 // Namespace thread; owner: ChunkService.
 class Cloner : ChunkContext {

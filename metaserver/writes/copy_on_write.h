@@ -20,7 +20,8 @@ namespace shoal::meta {
 // restore, chunks that predate the restore are also copied on write, if there is room: a backup newer than the restored
 // one may have them in a snapshot.
 //
-// Errors: kNoSpace, kNotEnoughServers, kUnavailable; kNotReady after a failed copy, which is worth retrying.
+// The errors include kNoSpace, kNotEnoughServers, kUnavailable, and kNotReady after a failed copy, which is worth
+// retrying.
 class CopyOnWrite : ChunkContext {
  public:
   CopyOnWrite(const ChunkContext& context, const BackupMarks& marks, Recovery& recovery, Copier& copier)

@@ -46,8 +46,9 @@ Status CheckRegular(InodeId id, const pb::InodeRecord* inode) {
   return {};
 }
 
-// Bytes that were written under a lease that was lost must not replace newer ones, nor any that come while they are
-// being written.
+// Guards a write whose bytes the client buffered under a cache lease that it has since lost. Fails if another client
+// has changed the file meanwhile, so that old bytes don't replace newer ones. Otherwise gives the lease back if it is
+// free, so that other clients wait until the old bytes are written.
 template <typename Write>
 Status CheckExpected(View& view, Leases& leases, InodeId id, const Write& write, const pb::InodeRecord& inode) {
   if (write.expected_change() == 0 || view.again()) return {};
@@ -75,7 +76,7 @@ void DataOps::Register() {
   driver_.OnTask(pb::FALLOCATE, this, &DataOps::Fallocate);
 }
 
-// Permission was checked when the session opened the file; others need it now.
+// A session that has the file open had its permission checked at the open. Other callers need write permission now.
 Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode,
                               bool overwrites) {
   view.ActFor(&caller);
@@ -85,14 +86,15 @@ Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, 
   if (!view.again() || caller.squashed()) {
     TRY(sessions_.CheckOpened(caller, id, **inode, kWrite));
   }
-  // The owner passes without an open, which would have been refused for an immutable file. Who may set that flag may
-  // have done so after a write that comes only now.
+  // CheckOpened lets the owner of a file write without an open, under a client key that sets the user. The open would
+  // have failed for an immutable file, so check that flag here. Exempt a caller that may set the flag, since it may
+  // have done so while this write was still buffered.
   const bool opened = (sessions_.Permitted(SessionId(caller.session()), id) & kWrite) != 0;
   if (caller.squashed() && !opened && !IsCapable(caller, CAP_LINUX_IMMUTABLE)) {
     TRY(CheckFlags(view, id, **inode, FS_IMMUTABLE_FL));
   }
   TRY(leases_.Write(view, SessionId(caller.session()), id, overwrites));
-  view.LeaveCaches();  // that was it
+  view.LeaveCaches();  // leases_.Write has recalled the conflicting leases, so the commit need not
   TRY(truncator_.CutTail(view, id));
   TRY_ASSIGN(*inode, view.GetInode(id));
   return {};
@@ -100,7 +102,8 @@ Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, 
 
 // ---- reading ----
 
-// Left over by a restart or a writer: it needs a recovery before it is read.
+// Returns true if the chunk needs a recovery before it is read: a version change was interrupted, as by a restart, or a
+// writer that has lost its leases must be locked out.
 bool DataOps::IsUnfinished(ChunkId chunk, const pb::ChunkRecord& record) const {
   return (HasPendingRaise(record) && !recovery_.Running(chunk)) || writers_.NeedsFence(record);
 }
@@ -119,7 +122,8 @@ Status DataOps::AddExtent(View& view, const pb::Caller& caller, InodeId id, uint
   if (recovery_.Raising(chunk) && !view.again()) {
     return view.Require([this, chunk]() -> Task<Status> { return recovery_.WaitFor(chunk); });
   }
-  // If it can't be finished now, the reader tries the copies there are.
+  // Recover the chunk before it is read. If that has just failed, skip it, and let the reader try the replicas as they
+  // are.
   if (IsUnfinished(chunk, *record) && !view.again() && !recovery_.FailedLately(chunk)) {
     RecoveryRequest request{.chunk = chunk, .version = record->version(), .for_write = false};
     return view.Require([this, request]() -> Task<Status> { return TryRecover(request); });
@@ -127,7 +131,8 @@ Status DataOps::AddExtent(View& view, const pb::Caller& caller, InodeId id, uint
   return FillFor(view, caller, id, chunk, index, *record, 0, extents->Add());
 }
 
-// A client that knows no parts finds a coded chunk without replicas, and then asks for that one alone.
+// Turns an erasure-coded chunk back into replicas if the caller's client is too old to read coded chunks. Such a client
+// sees a chunk without replicas, and then asks for that chunk alone, which leads here.
 Status DataOps::ThawForOldClient(View& view, const pb::Caller& caller, InodeId id, uint64_t index) {
   const Session* asker = sessions_.Find(SessionId(caller.session()));
   if (!asker || asker->knows_parts) return {};
@@ -142,7 +147,7 @@ Status DataOps::FillFor(View& view, const pb::Caller& caller, InodeId id, ChunkI
   Session* asker = sessions_.Find(SessionId(caller.session()));
   if (!asker) return {};
   if (lease) view.OnApplied([asker](TxnId) { ++asker->grants; });
-  // A loopback address would lead another machine to itself.
+  // Omit loopback addresses for a client on another machine, where they would lead to that machine itself.
   auto& pieces = IsCoded(record) ? *out->mutable_parts() : *out->mutable_replicas();
   for (int i = 0; asker->remote && i < pieces.size(); ++i) {
     const ServerEntry* entry = servers_.registry().Find(ServerId(pieces[i].server()));
@@ -189,7 +194,7 @@ Result<const pb::InodeRecord*> DataOps::NeedOpened(View& view, const pb::Caller&
   TRY(view.WaitWhileBusy(id));
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   TRY(CheckRegular(id, inode));
-  // Who may only write it asks where that is.
+  // For a user set by a client key, write access is enough, since a writer also needs the chunks' locations.
   TRY(caller.squashed() ? sessions_.CheckOpened(caller, id, *inode) : sessions_.CheckOpened(caller, id, *inode, kRead));
   return inode;
 }
@@ -216,7 +221,8 @@ Status DataOps::GetExtents(View& view, const pb::GetExtentsRequest& request, pb:
   if (count == 1) {
     TRY(ThawForOldClient(view, request.caller(), id, request.first_index()));
   }
-  // Most files have no extent behind their end, and each that is looked for takes a place in the cache.
+  // Most files have no extent beyond their end, and each failed lookup takes up a cache entry. So look within the
+  // file's size first, and beyond it only if some of the file's extents are still missing.
   const uint64_t within = request.first_index() ? count : std::min<uint64_t>(inode->size() / kChunkSize + 1, count);
   for (const auto& [begin, end] : {std::pair<uint64_t, uint64_t>(0, within), {within, count}}) {
     if (static_cast<uint64_t>(response.extents_size()) == inode->extents()) break;
@@ -253,14 +259,16 @@ Task<Result<TxnId>> DataOps::FindExtent(CallInfo, const pb::FindExtentRequest& r
     CO_TRY(co_await driver_.Execute(find));
     next = page.next;
   }
-  // The snapshot has seen what was submitted then.
+  // The result may reflect any change that was submitted before the scan, so wait until those changes are logged.
   CO_TRY(co_await commit_.Wait(submitted, CommitLevel::kLogged));
   co_return submitted;
 }
 
 // ---- grants ----
 
-// A client that knows no quotas takes no credit. Once it buffers nothing, refusing a grant loses no acknowledged write.
+// Enforces quotas for an old client that does not check them itself: fails if the chunk at `index` would extend the
+// file and a quota is used up. Does so only once the client has stopped buffering, so that the refusal loses no write
+// that a program was told had succeeded.
 Status DataOps::CheckOldClientMayGrow(View& view, const pb::InodeRecord& inode, uint64_t index) const {
   const Session* session = view.areas().quotas().empty() ? nullptr : sessions_.Find(view.session());
   if (!session || session->knows_areas || !session->unbuffered || view.again()) return {};
@@ -277,7 +285,9 @@ Status DataOps::CheckOldClientMayGrow(View& view, const pb::InodeRecord& inode, 
   return {};
 }
 
-// The commit will clear a torn end, and must not fail for want of a copy.
+// Prepares the file's last chunk, at `index`, for a write beyond it. If a dead writer may have left bytes there past
+// the end of the file, the write's commit will have to zero them, and must not fail for lack of a writable copy. So
+// copy a shared chunk now, and turn an erasure-coded one back into replicas.
 Status DataOps::PrepareTornEnd(View& view, InodeId id, uint64_t index) {
   if (!view.areas().shares_chunks() && !view.file_system().policies.has_codes()) return {};
   ChunkId chunk;
@@ -302,7 +312,7 @@ Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb:
   if (const uint64_t last = inode->size() / kChunkSize; last < request.first_index() && !view.again()) {
     TRY(PrepareTornEnd(view, id, last));
   }
-  // Bytes within the file can change without a commit.
+  // With this permission the client can overwrite existing bytes without ever committing, so tell change feeds now.
   if (request.first_index() * kChunkSize < inode->size()) view.MarkWritten(id);
   for (uint32_t i = 0; request.settled() && i < count; i++) {
     TRY(truncator_.ClearTorn(view, id, request.first_index() + i));
@@ -324,18 +334,22 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
     return Fail(ErrorCode::kCorrupt,
                 fmt::format("inode {} names chunk {:016x}, which has no record", id.value, chunk.value));
   if (!record->written() && IsOfBefore(life_, chunk.value)) {
-    // Before the restore something may have been written to it that this history knows nothing of: a new one.
+    // The chunk is empty according to metadata that was restored from a backup, but it may have been written after that
+    // backup. So replace it with a new chunk.
     TRY(DetachOld(view, id, index, chunk, *record));
     return Allocate(view, caller, id, index, out);
   }
   if (servers_.any_impaired() && servers_.RedundancyOf(*record, damage_).tolerance() < 0) servers_.NeedHolders(*record);
   TRY(recovery_.NeedReplicas(view, chunk, *record));
-  // Versions that are not of this history would be taken for newer than what is written now.
+  // Decide whether the chunk needs a recovery first. One reason is a version from before a restore of the metadata:
+  // replicas that were changed after the backup may have higher versions, and would pass for newer than what is written
+  // now.
   bool broken = record->version() <= VersionFloor(life_) || record->pending_version() != 0 ||
                 recovery_.Running(chunk) || writers_.NeedsFence(*record);
   const Redundancy::Writable writable = servers_.RedundancyOf(*record).writable(servers_.MinCopies(record->copies()));
   broken |= writable == Redundancy::Writable::kAfterRecovery;
-  // A grant that no replica can serve would only outdate the retired ones, which may be the last right copies.
+  // Also recover if no replica is usable but retired ones (removed from the chunk, not yet deleted) exist. Permitting a
+  // write would only mark those as outdated, and they may be the last correct copies.
   broken |= !record->retired().empty() && !servers_.RedundancyOf(*record, damage_).recoverable();
   broken = broken || (servers_.any_impaired() && servers_.ClaimImpairedChain(chunk, *record));
   if (broken && !view.again()) {
@@ -350,7 +364,7 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
     auto* changed = view.MutableChunk(chunk);
     changed->set_unsynced(true);
     if (!HasWriter(*changed, session)) changed->add_writers(session.value);
-    changed->set_lease(std::max(changed->lease(), lease));  // see NeedsFence
+    changed->set_lease(std::max(changed->lease(), lease));  // the fencing token; see ChunkWriters::NeedsFence
     changed->set_changed_ns(view.now_ns());
     view.OnApplied([this, id, index](TxnId) { unsynced_.Marked(id, index, false); });
     record = changed;
@@ -362,7 +376,8 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
   return FillFor(view, caller, id, chunk, index, *record, lease, out);
 }
 
-// The chunk is none of the file's any more. What servers have of it they report, and it is kept aside.
+// Removes the chunk from the file and deletes its record, but does not delete its replicas. Chunkservers later report
+// any that exist, and they are kept for a while as replicas of an unknown chunk.
 Status DataOps::DetachOld(View& view, InodeId id, uint64_t index, ChunkId chunk, const pb::ChunkRecord& record) {
   for (const pb::ReplicaRecord& r : record.replicas()) view.Delete(ByServerKey(ServerId(r.server()), chunk));
   view.Delete(ChunkKey(chunk));
@@ -374,13 +389,14 @@ Status DataOps::DetachOld(View& view, InodeId id, uint64_t index, ChunkId chunk,
 
 // ---- commit ----
 
-// Returns how far the file reaches by this: bytes that were cut off or punched meanwhile do not make it longer.
+// Marks the chunks that the request names as written, and counts the new ones in `*newly_written`. Returns the file
+// size that the commit implies. Bytes in a chunk that was truncated or punched out meanwhile don't extend the file.
 Result<uint64_t> DataOps::CommitChunks(View& view, const pb::CommitWriteRequest& request, const pb::InodeRecord& inode,
                                        uint64_t* newly_written) {
   InodeId id(request.inode());
   const uint64_t old_size = inode.size();
   std::set<uint64_t> gone;
-  uint64_t reach = 0;  // behind the last named chunk that is there
+  uint64_t reach = 0;  // the end offset of the last chunk that the request names and the file still has
   for (uint64_t index : request.written_indices()) view.Want<pb::ExtentRecord>(ExtentKey(id, index));
   for (int i = 0; i < request.written_indices_size(); i++) {
     uint64_t index = request.written_indices(i);
@@ -404,12 +420,14 @@ Result<uint64_t> DataOps::CommitChunks(View& view, const pb::CommitWriteRequest&
   }
   if (request.end() <= old_size) return old_size;
   uint64_t last = (request.end() - 1) / kChunkSize;
-  // Without a chunk there it is a hole that the client has put at the end.
+  // If the chunk that held the last byte has been removed, extend the file only over the chunks that remain. Otherwise
+  // accept the client's end, even if no chunk is there: the client has then ended the file with a hole.
   return gone.contains(last) ? std::min(request.end(), reach) : request.end();
 }
 
-// A file that gets longer covers what dead clients have left behind its end, unless it was this client that has written
-// there since: then its grant has cleared that.
+// If this commit extends the file, first zeroes any bytes that dead clients left beyond its old end, which would
+// otherwise become visible. Skips that if this client has written to the old last chunk, since the bytes were then
+// cleared when it got permission to write.
 Status DataOps::ClearEndFor(View& view, const pb::CommitWriteRequest& request, const pb::InodeRecord& inode) {
   const uint64_t last = inode.size() / kChunkSize;
   const bool settled = request.all_chunks() && std::ranges::none_of(request.chunks(), [last](const auto& chunk) {
@@ -417,11 +435,13 @@ Status DataOps::ClearEndFor(View& view, const pb::CommitWriteRequest& request, c
                        });
   if (request.end() <= inode.size() || !settled) return {};
   Status cleared = truncator_.ClearEnd(view, InodeId(request.inode()));
-  // Where that can't be done now, as no server has that chunk, what was acknowledged since counts more.
+  // If the clearing fails, as when no server has that chunk, commit anyway: keeping the client's acknowledged writes
+  // matters more. Return the error only if it means that the operation must wait and restart.
   return view.abandoned() ? cleared : Status();
 }
 
-// What a client says of the chunks that it has written to. `size`: of the file, from now on.
+// Stores what the client reports about each chunk that it wrote: its number of data blocks, and whether a failed write
+// may have left bytes beyond the end of the file. `size` is the file's size after this commit.
 Status DataOps::NoteChunks(View& view, const pb::CommitWriteRequest& request, uint64_t size) {
   for (const pb::WrittenChunk& told : request.chunks()) {
     view.Want<pb::ExtentRecord>(ExtentKey(InodeId(request.inode()), told.index()));
@@ -458,7 +478,8 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
   TRY_ASSIGN(uint64_t end, CommitChunks(view, request, *inode, &newly_written));
   TRY(DropCapability(view, id, *inode));
   TRY(NoteChunks(view, request, std::max(end, inode->size())));
-  // The client keeps its grants, and their chunks are written now.
+  // The client keeps its permission to write these chunks, which now hold data. Record that it can overwrite the file
+  // without contacting the metaserver.
   if (inode->size() == 0) overwriters_.NoteNew(view, request.caller(), id);
   else overwriters_.Note(view, request.caller(), id);
   auto* changed = view.MutableInode(id);
@@ -470,7 +491,9 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
   const int64_t ctime_ns = changed->ctime_ns();
   TouchModified(view, changed);
   view.MarkWritten(id);
-  if (request.mtime_ns()) {  // both times are of the write, as its client has told them since, and not of this
+  // Use the time of the write, not of this commit, for mtime and ctime, since the client has already reported that time
+  // to programs.
+  if (request.mtime_ns()) {
     changed->set_ctime_ns(std::max(ctime_ns, request.mtime_ns()));
     changed->set_mtime_ns(request.mtime_ns());
   }
@@ -495,7 +518,8 @@ Task<Status> DataOps::WaitForLive(ChunkId chunk, SteadyTime deadline) {
   }
 }
 
-// Of a client with a key of its own: it may use the file like that, and the chunk is the file's.
+// Checks a report of a failed replica from a client with a restricted key. The chunk must belong to the file that the
+// report names, and if a write failed, the caller must be allowed to write that file.
 Status DataOps::CheckReport(View& view, const pb::ReportReplicaRequest& request) const {
   TRY(view.ReadAt(request.caller().snapshot()));
   const InodeId id(request.inode());
@@ -547,11 +571,14 @@ Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplic
     if (!extent) return Fail(ErrorCode::kNoReplica, "the file no longer has that chunk: fetch its extents");
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
     TRY(ThawForOldClient(view, request.caller(), id, request.index()));
-    // A grant only in place of one that the session had: before it gives another, GRANT_WRITE finds out whether others
-    // have changed the file since a lease was lost.
+    // Permit writing only if the session already had that permission for this chunk. Otherwise return just the
+    // location, so that the client must send GRANT_WRITE, which checks whether others have changed the file since the
+    // client lost its lease.
     const SessionId session(request.caller().session());
     bool had = record && HasWriter(*record, session) && !sessions_.IsLate(session);
-    if (had && request.for_write()) {  // nor a copy, of which other clients would not hear
+    // Don't permit writing a chunk that a clone or snapshot has shared, either. That would replace the chunk with a
+    // copy, and other clients would not learn of it.
+    if (had && request.for_write()) {
       TRY_ASSIGN(const bool sealed, IsSealed(view, id, *extent, *record));
       had = !sealed;
     }
@@ -560,7 +587,7 @@ Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplic
     if (Session* asker = sessions_.Find(session); asker && !asker->opens.contains(id)) asker->stray_grant = true;
     return GrantIndex(view, request.caller(), id, request.index(), found.add_extents());
   };
-  // It is no remembered request, which the session could hand in after a power cut.
+  // The client can't replay this request after a power cut, so make a new permission to write durable before replying.
   const CommitLevel level = request.for_write() ? CommitLevel::kDurable : CommitLevel::kLogged;
   CO_TRY_ASSIGN(const TxnId granted, co_await driver_.Execute(op, level));
   if (found.extents_size() > 0) response.mutable_extent()->Swap(found.mutable_extents(0));

@@ -21,7 +21,8 @@ class Repairer;
 class RoomMaker;
 class Truncator;
 
-// Methods of clients. Namespace thread; owner: ChunkService.
+// Handles clients' requests about file data: where chunks are, permission to write them, new file sizes, and fsync.
+// Namespace thread; owner: ChunkService.
 class DataOps : ChunkContext {
  public:
   DataOps(const ChunkContext& context, Leases& leases, Choices& choices, Recovery& recovery, Repairer& repairer,
@@ -37,23 +38,25 @@ class DataOps : ChunkContext {
         overwriters_(overwriters) {}
   void Register();
 
-  // See ChunkHooks.
+  // These three implement the ChunkHooks methods of the same names (metaserver/txn/chunk_hooks.h).
   Result<bool> GrantFirstChunk(View& view, InodeId id, ChunkId spare, pb::Extent* extent);
   Status FillExtents(View& view, InodeId id, const pb::InodeRecord& inode, size_t max,
                      google::protobuf::RepeatedPtrField<pb::Extent>* extents);
   Status OfferExtent(View& view, const pb::Caller& caller, InodeId id,
                      google::protobuf::RepeatedPtrField<pb::Extent>* extents);
 
-  // The beginning of an operation that changes a file's data.
+  // Call first in an operation that changes a file's data. Checks that `id` is a regular file that the caller may
+  // write, recalls other clients' conflicting cache leases, and sets `*inode`. Pass false for `overwrites` if the
+  // caller only appends.
   Status CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode,
                        bool overwrites = true);
-  // The file has got a chunk that its next fsync must look at.
+  // Records that the file's next fsync must check the chunk at `index`.
   void NoteUnsynced(InodeId id, uint64_t index) { unsynced_.Marked(id, index, false); }
 
-  // See ChunkHooks.
+  // Returns the indices of an open file's chunks that the session may have permission to write.
   Result<std::vector<uint64_t>> GrantedIndices(View& view, SessionId session, InodeId id);
 
-  // ---- the methods ----
+  // ---- RPC handlers ----
   Status GetExtents(View& view, const pb::GetExtentsRequest& request, pb::GetExtentsResponse& response);
   Task<Result<TxnId>> FindExtent(CallInfo info, const pb::FindExtentRequest& request, pb::FindExtentResponse& response);
   Status GrantWrite(View& view, const pb::GrantWriteRequest& request, pb::GrantWriteResponse& response);
@@ -64,23 +67,29 @@ class DataOps : ChunkContext {
   Task<Result<TxnId>> Fallocate(CallInfo info, const pb::FallocateRequest& request, pb::AttrResponse& response);
 
  private:
-  // The regular file that a caller who has it open asks about.
+  // Returns the inode of regular file `id`, after checking that the caller has it open or has permission to access it.
+  // Directs the view to the caller's snapshot, if it names one.
   Result<const pb::InodeRecord*> NeedOpened(View& view, const pb::Caller& caller, InodeId id) const;
   bool IsUnfinished(ChunkId chunk, const pb::ChunkRecord& record) const;
-  // One extent of a regular file, if it exists; waits for a recovery that is raising it.
+  // Adds the location of the file's chunk at `index` to `extents`, unless that is a hole. First waits for any recovery
+  // that is changing the chunk's version, and tries one if the chunk needs it.
   Status AddExtent(View& view, const pb::Caller& caller, InodeId id, uint64_t index,
                    google::protobuf::RepeatedPtrField<pb::Extent>* extents);
   Status ThawForOldClient(View& view, const pb::Caller& caller, InodeId id, uint64_t index);
-  // FillExtent, as the caller's client may use it.
+  // Fills `out` with the chunk's location, adapted to the caller's client. Omits loopback addresses for a client on
+  // another machine, and adds chunkserver access tokens if it uses a client key.
   Status FillFor(View& view, const pb::Caller& caller, InodeId id, ChunkId chunk, uint64_t index,
                  const pb::ChunkRecord& record, uint64_t lease, pb::Extent* out) const;
-  // A recovery that a reader can do without: succeeds, or FailedLately is true.
+  // Runs a chunk recovery that a reader can do without. Returns OK even if the recovery fails, provided that
+  // Recovery::FailedLately is then true, which keeps the reader from trying again.
   Task<Status> TryRecover(RecoveryRequest request);
-  // The right to write one chunk for a session; allocates it when it isn't there.
+  // Permits the caller's session to write the file's chunk at `index`, and fills `out`. Allocates the chunk if there is
+  // none.
   Status GrantIndex(View& view, const pb::Caller& caller, InodeId id, uint64_t index, pb::Extent* out);
   Status PrepareTornEnd(View& view, InodeId id, uint64_t index);
   Status DetachOld(View& view, InodeId id, uint64_t index, ChunkId chunk, const pb::ChunkRecord& record);
-  // Servers for a new chunk: at least as many as must have it.
+  // Returns a placement filter that excludes the servers to which the session's client can't connect, or no filter if
+  // that would leave too few.
   ServerFilter ReachedBy(SessionId session, uint32_t copies) const;
   Status Place(View& view, uint32_t copies, uint32_t policy, std::vector<ServerId>* out);
   int64_t CreatedNs(const View& view) const;
@@ -110,7 +119,7 @@ class DataOps : ChunkContext {
 
   UnsyncedIndex unsynced_;
   KeptChains chains_;
-  Choice choice_;  // the last one of Place
+  Choice choice_;  // the servers that the last call of Place chose, and why; kept for `shoal why`
 };
 
 }  // namespace shoal::meta

@@ -19,7 +19,8 @@
 namespace shoal::meta {
 namespace {
 
-// A server is about to serve, or to name its disks, as after the metaserver's start.
+// Returns true if more free space may be known soon, as after the metaserver starts: some chunkserver may be about to
+// serve, or is live but has not reported its disks yet.
 bool MayTellOfRoom(const Chunkservers& servers) {
   return std::ranges::any_of(servers.registry().all(), [&, now = BootNow()](const auto& one) {
     const ServerState state = servers.registry().State(one.second, now);
@@ -30,8 +31,9 @@ bool MayTellOfRoom(const Chunkservers& servers) {
 
 }  // namespace
 
-// Space is not reserved: plain allocation only makes the file longer, as long as there is so much space now. Punching
-// and zeroing drop the chunks that lie wholly inside; the client has zeroed the parts of chunks at both ends.
+// Implements fallocate(2), but reserves no space: a plain allocation only checks that enough is free now, and extends
+// the file. Punching a hole or zeroing a range deletes the chunks that lie wholly inside the range. The client has
+// already zeroed the partial chunks at both ends.
 Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& request, pb::AttrResponse& response) {
   InodeId id(request.inode());
   uint32_t mode = request.mode();
@@ -49,14 +51,15 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
   auto check = [&](View& view) -> Status {
     const pb::InodeRecord* inode = nullptr;
     TRY(CheckMayWrite(view, id, request.caller(), &inode));
-    // As vfs_fallocate() in Linux's fs/open.c, which does not know the flags of a mount's files.
+    // Check the immutable and append-only flags as Linux's vfs_fallocate() does. The kernel can't, because it does not
+    // know the flags of files on a FUSE mount.
     TRY(CheckFlags(view, id, *inode, what == 0 ? FS_IMMUTABLE_FL : FS_IMMUTABLE_FL | FS_APPEND_FL));
     const uint64_t known = std::max(inode->size(), request.offset());
     if (!zero && end > known && end - known > RoomForCopies(servers_, CopiesOf(*inode, default_copies_)).bytes) {
       if (MayTellOfRoom(servers_)) return view.RetryAfter(20ms);
       return Fail(ErrorCode::kNoSpace, "there is not enough free space");
     }
-    if (zero) view.MarkWritten(id);  // before any chunk is dropped
+    if (zero) view.MarkWritten(id);  // tell change feeds now, before any chunk is deleted
     return leases_.Change(view, SessionId(request.caller().session()), id);
   };
   CO_TRY(co_await driver_.Execute(check));
@@ -82,7 +85,7 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
     TRY(FillAttrAndXattrs(view, request.caller(), id, *changed, response.mutable_attr()));
     return {};
   };
-  // It is no remembered request, which the session could hand in after a power cut.
+  // The client can't replay this request after a power cut, so make the change durable before replying.
   co_return co_await driver_.Execute(finish, CommitLevel::kDurable);
 }
 

@@ -23,9 +23,11 @@ class KeptChains {
 
   // Notes that `session` has committed the first data of a new chunk, in a file that now has `size` bytes.
   void Wrote(SessionId session, uint64_t size, SteadyTime now);
-  // Place returns the servers for a new chunk. It reuses the servers of the session's previous chunk if they were
-  // chosen recently, the first write of an earlier chunk on them is not committed yet, `copies` and `storage_class`
-  // match, and `can_take` accepts them. Otherwise it calls `place`.
+  // Place returns the servers for a new chunk. It reuses the servers of the session's previous chunk if all of these
+  // hold, and otherwise calls `place`:
+  // - within kTime, they were chosen and the session has committed a small file;
+  // - they were used fewer than kUses times, and the first write of an earlier chunk is not committed yet;
+  // - `copies` and `storage_class` match, and `can_take` accepts them.
   using Chain = std::vector<ServerId>;
   Chain Place(SessionId session, uint32_t copies, std::string_view storage_class, SteadyTime now,
               const std::function<bool(const Chain&)>& can_take, const std::function<Chain()>& place);

@@ -20,8 +20,8 @@ class RoomMaker : ChunkContext {
   // - kNoSpace: excludes the replicas on full servers. If fewer than min-copies would remain, first copies the chunk to
   //   another server.
   // - kOverloaded: does nothing unless a replica's server can't open files.
-  // On success the client should retry the write, and may have to ask for another recovery. Returns the errors of
-  // WhyNoRoom and Recovery, or kNotReady if the copy failed.
+  // On success the client should retry the write, and may have to ask for another recovery. The errors include those of
+  // WhyNoRoom and Recovery, kNoSpace if no other server has room, and kNotReady if the copy failed.
   Task<Status> RecoverForWriter(RecoveryRequest request, ErrorCode reason);
 
  private:

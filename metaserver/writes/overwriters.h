@@ -19,8 +19,8 @@ class Leases;
 inline constexpr uint64_t kOverwriterNumber = (uint64_t{1} << 32) | kUnknownUser;
 
 // Tracks which clients may be overwriting which files. A client with a write grant for an already written chunk sends
-// overwrites straight to the chunkservers, and commits them to the metaserver up to a second later. If the client dies
-// in between, other clients read new bytes that the metaserver never heard of.
+// overwrites straight to the chunkservers, and commits them to the metaserver later, normally within about a second. If
+// the client dies in between, other clients read new bytes that the metaserver never heard of.
 //
 // So this class records who holds such a grant, until the client closes the file for writing or returns its lease. If
 // the client's leases expire before that, the metaserver assumes that the file was written (TouchPresumed in

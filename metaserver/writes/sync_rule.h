@@ -1,4 +1,5 @@
-// The rule for when a chunk is durable enough for a snapshot or a clone. No I/O.
+// The rule for when a chunk counts as durable while a directory tree is synced (tree_sync.h), as for a snapshot. No
+// I/O.
 #pragma once
 
 #include <algorithm>

@@ -23,8 +23,8 @@ const size_t kServerPage = TestCap<size_t>(256);
 }  // namespace
 
 TreeToSync TreeOf(const pb::SyncAllRequest& request) {
-  // A caller with a client key may not be allowed to see file names. Leave `root` empty for it, so that error messages
-  // show inode numbers instead of paths.
+  // A caller whose client key remaps user ids may not be allowed to see file names. Leave `root` empty for it, so that
+  // error messages show inode numbers instead of paths.
   const pb::Caller& caller = request.caller();
   const InodeId root = caller.squashed() ? InodeId() : caller.root() ? InodeId(caller.root()) : kRootInode;
   return {.top = InodeId(request.inode()), .root = root, .deadline = Now() + kTreeSyncTime};

@@ -22,14 +22,14 @@ namespace shoal::meta {
 namespace {
 
 constexpr uint64_t kExtentsInOneBatch = 16;
-constexpr uint64_t kIndicesInOneOp = 256;  // looked at without a scan
+constexpr uint64_t kIndicesInOneOp = 256;  // a truncation across this many chunk indices finds its extents by a scan
 constexpr Duration kCutTimeout = 10s;
 constexpr int kTries = 5;
 constexpr Duration kRetry = 200ms;
 
 uint64_t ChunksOf(uint64_t size) { return (size + kChunkSize - 1) / kChunkSize; }
 
-// Whether the chunk with this index has bytes of the file, as far as anybody was told.
+// Returns true if the chunk at `index` holds committed data of a file of `size` bytes.
 bool HoldsBytes(const pb::ChunkRecord& record, uint64_t index, uint64_t size) {
   return record.written() && size > index * kChunkSize;
 }
@@ -64,7 +64,8 @@ Status Truncator::Truncate(View& view, InodeId id, uint64_t size) {
       TRY(records_.DropExtent(view, id, index));
     }
     TRY_ASSIGN(inode, view.GetInode(id));
-    // Extents that were granted behind the end, far away, are found by a scan.
+    // A file may have chunks allocated far beyond its end, which the loop above misses. When truncating to zero, leave
+    // those to the background job, which scans for them.
     needs_job |= size == 0 && inode->extents() > 0;
     if (needs_job) {
       const ContentChange change = view.WriteByActor(id);
@@ -97,7 +98,7 @@ bool Truncator::MayBeMissed(const pb::ChunkRecord& record) const {
 }
 
 Status Truncator::ClearTorn(View& view, InodeId id, uint64_t index) {
-  if (view.again()) return {};  // that was durable before it was executed first
+  if (view.again()) return {};  // a replay: the clearing became durable before the original request ran
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode || inode->extents() == 0) return {};
   ChunkId chunk;
@@ -107,7 +108,7 @@ Status Truncator::ClearTorn(View& view, InodeId id, uint64_t index) {
   if (!HoldsBytes(*record, index, size)) {
     return view.Require([this, id, index]() -> Task<Status> { return DropTorn(id, index); });
   }
-  if (size >= (index + 1) * kChunkSize) return {};  // all of it is the file's
+  if (size >= (index + 1) * kChunkSize) return {};  // no part of the chunk lies beyond the end of the file
   TRY(CheckCanCut(chunk, *record));
   return view.Require([this, id, size]() -> Task<Status> { return RunJob(id, size, true); });
 }
@@ -118,8 +119,9 @@ Status Truncator::ClearEnd(View& view, InodeId id) {
   return ClearTorn(view, id, inode->size() / kChunkSize);
 }
 
-// Whoever writes there next gets another chunk. The dead client may be one that has only lost its session: the change
-// counter tells it that what it wrote is gone.
+// Deletes a chunk that holds only uncommitted bytes from a dead client, so that the next writer gets a new chunk. That
+// client may merely have lost its session, so also raise the inode's change counter, which tells it that its data is
+// gone.
 Task<Status> Truncator::DropTorn(InodeId id, uint64_t index) {
   auto drop = [&](View& view) -> Status {
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
@@ -135,7 +137,8 @@ Task<Status> Truncator::DropTorn(InodeId id, uint64_t index) {
   co_return Status();
 }
 
-// What an operation waits for: the end of the inode's job, which is started here unless there is one.
+// Starts a truncation job for the inode, and returns its result when it ends. If the inode is already busy, only waits
+// until it is free, and returns OK so that the calling operation restarts.
 Task<Status> Truncator::RunJob(InodeId id, uint64_t size, bool tail, ContentChange change) {
   Job job;
   job.id = id;
@@ -214,13 +217,16 @@ Task<Status> Truncator::Steps(Job* job) {
     CO_TRY(co_await DropBatches(job->id, ChunksOf(job->intent.size()), ~0ull));
   }
   auto commit = [&](View& view) { return Commit(view, *job); };
-  // Durable before anybody writes behind it: an intent that a power cut brought back would cut that off again.
+  // Make the end of the job durable before anyone writes beyond the new size. Otherwise a power cut could bring the
+  // intent back, and the resumed job would cut those bytes off.
   CO_TRY(co_await driver_.Execute(commit, CommitLevel::kDurable));
   FAULT_POINT("truncate:committed");
   co_return Status();
 }
 
-// A lost chunk would keep its file busy for good. If it returns, it is cut before the next grant or growth.
+// Handles a failed cut. If the chunk is lost, retrying would block the file forever, so skip the cut and mark the chunk
+// `torn`. Should a replica return, it is then cut before it is written or the file grows. If the chunk is not lost, or
+// may have a writer, returns `why`.
 Status Truncator::LeaveUncut(View& view, const Job& job, const Error& why) {
   TRY_ASSIGN(const pb::ChunkRecord* chunk, view.GetChunk(job.cut));
   if (!chunk || servers_.RedundancyOf(*chunk, damage_).remaining() > 0 || writers_.MayBeGranted(*chunk))
@@ -230,13 +236,14 @@ Status Truncator::LeaveUncut(View& view, const Job& job, const Error& why) {
   return {};
 }
 
-// What the cut's recoveries will need.
+// Checks that there are enough servers and replicas for any chunk recovery that cutting the chunk may need.
 Status Truncator::CheckCanCut(ChunkId chunk, const pb::ChunkRecord& record) const {
   TRY(servers_.CheckEnoughToWrite(record.copies()));
   const Redundancy redundancy = servers_.RedundancyOf(record);
   if (!servers_.RedundancyOf(record, damage_).recoverable())
     return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
-  // Replicas on dead servers are given up only when min-copies others are there.
+  // A recovery drops replicas on dead servers only if `min-copies` other replicas exist. So if some are on dead
+  // servers, check that enough others exist or can be made.
   if (redundancy.present() == redundancy.remaining() || redundancy.can_catch_up()) return {};
   const uint32_t min_copies = servers_.MinCopies(record.copies());
   const size_t found = redundancy.present() + PlaceNeeded(servers_, HoldersOf(record), min_copies).size();
@@ -248,7 +255,8 @@ Status Truncator::Begin(View& view, Job* job, bool* nothing) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(job->id));
   *nothing = !inode || (job->tail ? inode->size() != size : inode->size() <= size);
   if (*nothing) return {};
-  const bool all = !job->tail || HasOldTail(life_, job->id, *inode);  // not only what is torn
+  // If false, cut the last chunk only if a dead client may have left bytes beyond the end of the file.
+  const bool all = !job->tail || HasOldTail(life_, job->id, *inode);
   job->intent.Clear();
   job->intent.set_size(size);
   job->intent.set_tail(job->tail);
@@ -265,7 +273,9 @@ Status Truncator::Begin(View& view, Job* job, bool* nothing) {
       if (cuts) {
         TRY(CheckCanCut(ChunkId(extent->chunk()), *chunk));
         TRY(copy_on_write_.MakePrivate(view, job->id, size / kChunkSize));
-        TRY(recovery_.NeedReplicas(view, ChunkId(extent->chunk()), *chunk));  // the intent can't be taken back
+        // Turn an erasure-coded chunk into replicas now, while the job may still fail. Once its intent is stored, it
+        // has to finish.
+        TRY(recovery_.NeedReplicas(view, ChunkId(extent->chunk()), *chunk));
         job->intent.set_chunk(extent->chunk());
         job->intent.set_index(size / kChunkSize);
         job->intent.set_cut(static_cast<uint32_t>(size % kChunkSize));
@@ -280,11 +290,12 @@ Status Truncator::Begin(View& view, Job* job, bool* nothing) {
   return {};
 }
 
-// The cut through the chain, with recoveries as they are needed, until every replica has made it or is left out.
+// Sends the cut through the chunk's replicas, running a recovery after each failure, until every replica has applied it
+// or has been excluded from the chunk. Fails after kTries attempts.
 Task<Status> Truncator::Cut(Job* job) {
   uint64_t write_id = 0;
   auto number = [&](View& view) -> Status {
-    TRY_ASSIGN(write_id, view.NewLease());  // higher than that of any truncation before
+    TRY_ASSIGN(write_id, view.NewLease());  // higher than the write id of any earlier truncation
     return {};
   };
   CO_TRY(co_await driver_.Execute(number));
@@ -294,7 +305,8 @@ Task<Status> Truncator::Cut(Job* job) {
     Status sent = co_await SendCut(job, write_id, &done, &corrupt);
     if (!sent || done) co_return sent;
   }
-  job->lost = corrupt == kTries;  // recoveries between them have not helped
+  // If every attempt hit a corrupt block despite the recoveries in between, the next round leaves that block alone.
+  job->lost = corrupt == kTries;
   co_return Fail(ErrorCode::kNotReady, fmt::format("chunk {:016x} can't be truncated yet", job->intent.chunk()));
 }
 
@@ -321,7 +333,8 @@ Task<Status> Truncator::SendCut(Job* job, uint64_t write_id, bool* done, int* co
     *done = true;  // the chunk is gone
     co_return Status();
   }
-  // Its intent is stored, and can't be taken back: so it waits for min-copies replicas only where some lag.
+  // The truncation is already recorded and can't be abandoned, so one replica is normally enough for the cut. Wait for
+  // `min-copies` replicas only if the chunk has outdated replicas that missed a recovery.
   const Redundancy redundancy = servers_.RedundancyOf(record);
   const bool lags = redundancy.current() < redundancy.recorded();
   const Redundancy::Writable writable = redundancy.writable(lags ? servers_.MinCopies(record.copies()) : 1);
@@ -338,7 +351,7 @@ Task<Status> Truncator::SendCut(Job* job, uint64_t write_id, bool* done, int* co
     request.set_lease(lease);
     request.set_write_id(write_id);
     request.set_kind(pb::WRITE_TRUNCATE);
-    request.set_sync(true);  // nobody will cut it off again once the new size is recorded
+    request.set_sync(true);  // the cut must be durable, as it is not repeated once the new size is recorded
     pb::Segment* segment = request.add_segments();
     segment->set_offset(cut);
     segment->set_length(static_cast<uint32_t>(kChunkSize - cut));
@@ -402,10 +415,12 @@ Status Truncator::Commit(View& view, const Job& job) {
     TRY(CountBlocks(view, job.cut, job.blocks));
     TRY_ASSIGN(chunk, view.GetChunk(job.cut));
   }
-  // At another version somebody else may have written since, and be gone.
+  // Clear `torn`, the flag for stray bytes beyond the end of the file. But keep it if the chunk's version has changed
+  // since the cut, because another client may have written and died since then.
   if (chunk && chunk->torn() && (job.cut_version == 0 || job.cut_version == chunk->version())) {
     view.MutableChunk(job.cut)->set_torn(false);
-    if (inode && job.tail) {  // see DropTorn
+    // If only uncommitted bytes were zeroed, raise the change counter, which tells their writer that they are gone.
+    if (inode && job.tail) {
       auto* changed = view.MutableInode(job.id);
       changed->set_change(changed->change() + 1);
     }

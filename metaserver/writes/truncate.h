@@ -1,4 +1,4 @@
-// Truncator: makes files shorter (and longer), in one batch where that can be done.
+// Truncator: shortens and extends files, in one atomic batch of metadata changes where possible.
 #pragma once
 
 #include <optional>
@@ -13,50 +13,61 @@ class CopyOnWrite;
 class Recovery;
 class Repairer;
 
-// A truncation that cuts inside a written chunk, or drops more extents than one batch takes, is a job: a durable
-// intent, the cut as a numbered write of the chunk's chain, the extents behind it in bounded batches, then one batch
-// that sets the size and removes the intent. The inode is busy (BusyTable) all the while. A job that can't be begun
-// (too few servers) ends, with its error; one whose intent is stored goes on until it is done: after failures, and
+// Changes the sizes of files. A truncation that cuts inside a written chunk, or deletes too many extents for one batch,
+// runs as a background job. The job durably records its intent, sends the cut through the chunk's replicas like a
+// write, and deletes the later extents in small batches. A last batch sets the size and removes the intent. Other
+// operations on the inode wait meanwhile (BusyTable).
+//
+// A job that can't start, as with too few servers, fails. Once its intent is stored, it is retried after failures and
 // after a restart. Namespace thread; owner: ChunkService.
 class Truncator : ChunkContext {
  public:
   Truncator(const ChunkContext& context, BusyTable& busy, Recovery& recovery, Repairer& repairer,
             CopyOnWrite& copy_on_write)
       : ChunkContext(context), busy_(busy), recovery_(recovery), repairer_(repairer), copy_on_write_(copy_on_write) {}
-  // See ChunkHooks::Truncate.
+  // Sets the file's size, and deletes the data beyond it. Implements ChunkHooks::Truncate, which lists the caller's
+  // duties.
   Status Truncate(View& view, InodeId id, uint64_t size);
-  // After a restore, before a file of before it grows: bytes that were written behind its end since the backup become
-  // zeros (once). Part of an operation; the file must be there.
+  // Zeroes the bytes in the file's last chunk that lie beyond its size, once after each restore of the metadata from a
+  // backup. They may have been written after the backup, and must not show when the file grows. Call inside an
+  // operation, before the file can grow.
   Status CutTail(View& view, InodeId id);
-  // A client wrote and died before it committed the new size: its bytes stand in the replicas behind the file's end,
-  // where POSIX promises zeros to whoever makes the file longer. Before somebody writes to the chunk with this index
-  // they become zeros, or the chunk goes when it has nothing of the file. Part of an operation. The caller knows that
-  // the client which asks has committed all that it has written there.
+  // Clears the bytes that a dead client may have written to the chunk at `index` without committing the new size. They
+  // lie beyond the end of the file, where POSIX promises zeros if the file grows. Zeroes them, or deletes the chunk if
+  // it holds none of the file's data. Call inside an operation, before permitting a write to the chunk. Requires that
+  // the requesting client has committed all its own writes there.
   Status ClearTorn(View& view, InodeId id, uint64_t index);
-  // The same of the chunk in which the file ends, before it gets longer.
+  // Clears any bytes that a dead client left beyond the end of the file, in the chunk that holds the end (see
+  // ClearTorn). Call before the file grows.
   Status ClearEnd(View& view, InodeId id);
-  // See ChunkHooks::HoldCuts.
+  // While `held` is true, no new truncation job records its intent or cuts a chunk. Jobs that have already recorded
+  // theirs go on.
   void Hold(bool held) { held_ = held; }
   std::vector<InodeId> FilesBeingCut() const { return {intents_.begin(), intents_.end()}; }
-  // Resumes the jobs whose intents are stored. They are busy when this ends.
+  // Resumes the truncations whose intents were stored before a restart. When this returns, their inodes are marked
+  // busy, so other operations on them wait.
   Task<Status> Start();
-  // Drops the extents [first, last] of an inode as far as they exist, in bounded batches.
+  // Deletes the inode's extents with indices from `first` to `last` inclusive, a few in each metadata batch.
   Task<Status> DropBatches(InodeId id, uint64_t first, uint64_t last);
 
  private:
   struct Job {
     InodeId id;
     pb::TruncateIntent intent;
-    ContentChange change;            // who asked for it; after a restart, nobody is known
-    bool begun = false;              // the intent is stored
-    bool tail = false;               // only the bytes behind the end are cut off
-    ChunkId cut;                     // was cut
-    uint32_t cut_version = 0;        // ... at this version; 0: there was nothing to cut
-    std::optional<uint32_t> blocks;  // that have data after that
-    // A coded or shared chunk can't be copied for the cut. It is marked as torn, and cut when the file grows again.
+    ContentChange change;            // who asked for the truncation, for change feeds; unknown after a restart
+    bool begun = false;              // the job's TruncateIntent record has been stored
+    bool tail = false;               // the size stays; the job only zeroes bytes beyond the end of the file
+    ChunkId cut;                     // the chunk that the job cuts, if any
+    uint32_t cut_version = 0;        // the chunk's version when it was cut; 0 if there was nothing to cut
+    std::optional<uint32_t> blocks;  // how many of the chunk's blocks hold data after the cut
+    // There was no space for the writable copy that an erasure-coded or shared chunk needs before it can be cut. The
+    // chunk is marked `torn` instead, so that it is cut when the file next grows.
     bool no_room = false;
-    bool lost = false;  // the block at the cut is good nowhere: it stays as it is, and what is behind it is cut off
-    std::shared_ptr<Status> result = std::make_shared<Status>();  // of the last try, when it ends
+    // The block in which the cut falls is corrupt on all replicas. That block is left as it is, and the cut starts at
+    // the next block.
+    bool lost = false;
+    // The result of the job's latest attempt, shared with the operation that waits for the job.
+    std::shared_ptr<Status> result = std::make_shared<Status>();
   };
   Task<Status> RunJob(InodeId id, uint64_t size, bool tail, ContentChange change = {});
   Task<void> Drive(Job job);
@@ -66,8 +77,8 @@ class Truncator : ChunkContext {
   Task<Status> Cut(Job* job);
   Status LeaveUncut(View& view, const Job& job, const Error& why);
   Task<Status> SendCut(Job* job, uint64_t write_id, bool* done, int* corrupt);
-  // Whether a client that has not come back after a restart may have committed bytes of which a power cut left no
-  // trace.
+  // Returns true if a writer of the chunk has not reconnected since the metaserver restarted. Bytes beyond the end of
+  // the file may then be committed ones, whose commit was lost in a power cut and has yet to be replayed.
   bool MayBeMissed(const pb::ChunkRecord& record) const;
   Task<Status> DropTorn(InodeId id, uint64_t index);
   Status Commit(View& view, const Job& job);
@@ -76,7 +87,7 @@ class Truncator : ChunkContext {
   Recovery& recovery_;
   Repairer& repairer_;
   CopyOnWrite& copy_on_write_;
-  std::unordered_set<InodeId> intents_;  // that are stored
+  std::unordered_set<InodeId> intents_;  // the inodes whose TruncateIntent record is stored
   bool held_ = false;
 };
 

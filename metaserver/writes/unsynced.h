@@ -16,8 +16,8 @@ class UnsyncedIndex {
   // Returns the indices of the inode's unsynced chunks, or null if they are not cached. To load them, call BeginLoad,
   // Marked for each, and EndLoad.
   const std::set<uint64_t>* Find(InodeId id) const;
-  // Notes that the inode's chunk at `index` is unsynced. Does nothing if the inode is not cached, unless `fresh` is
-  // set. `fresh` means that the current operation created the inode, so this is its only unsynced chunk.
+  // Notes that the inode's chunk at `index` is unsynced. Does nothing if the inode is neither cached nor being loaded,
+  // unless `fresh` is set. `fresh` means that the file has no other chunk, so its list is complete without loading.
   void Marked(InodeId id, uint64_t index, bool fresh);
   void Cleared(InodeId id, uint64_t index);
   void BeginLoad(InodeId id);
