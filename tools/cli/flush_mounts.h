@@ -1,5 +1,5 @@
 // Flushes local mounts, so that a command that asks the servers about files sees what was just written. This is needed
-// because close(2) on a mount returns before the data reaches the servers.
+// because close(2) on a mount normally does not wait for the data to reach the servers.
 #pragma once
 
 #include <string>

@@ -127,7 +127,8 @@ std::optional<Failure> AreaCommand::Connect() {
   if (fs_->cluster_uuid() != settings->known->uuid())
     return NoContact({ErrorCode::kWrongCluster, "the addresses lead to several clusters"}, *settings);
   // The quota, trash and changes commands read the metaserver's records directly, so first make this machine's mounts
-  // flush their buffered changes. The other commands need no such step, as their requests make all mounts flush.
+  // flush their buffered changes. Commands such as clone and snapshot create need no such step, as their requests make
+  // the mounts flush.
   const std::string& verb = command_.verb();
   if (verb.starts_with("quota") || verb.starts_with("trash") || verb.starts_with("changes"))
     FlushMounts(command_, command_.settings(), paths_.empty() ? "" : paths_.front().text);

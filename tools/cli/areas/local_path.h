@@ -18,7 +18,8 @@ struct MountedPath {
 };
 
 // Resolves `path` locally, and returns its Shoal mount, or nullopt if it is on another kind of file system. A symbolic
-// link in the last component is followed only with `follow` or a trailing slash. Returns the errors of lstat(2).
+// link in the last component is followed only with `follow` or a trailing slash. The path need not exist, but errors
+// such as EACCES and ELOOP are returned.
 Result<std::optional<MountedPath>> FindMounted(const std::string& path, bool follow);
 
 // Returns the parent directory of `path`, which must be absolute and have no trailing slash.

@@ -46,7 +46,8 @@ struct Location {
 std::string TidyPath(const std::string& path);
 
 // Resolves a path argument: shoal:/a/b, shoal://HOST/a/b, a local path under a mount, or /a/b (as shoal:/a/b) if this
-// machine has no /a. Updates `settings` to reach the cluster that the path names, if it names one.
+// machine has no /a and `use.destroys` is false. Updates `settings` to reach the cluster that the path names, if it
+// names one.
 std::expected<Location, Failure> Locate(const std::string& text, PathUse use, const Options& options,
                                         ClientSettings& settings);
 // Checks that a path found through a mount leads to the same directory in the cluster. Call before using

@@ -31,7 +31,7 @@ struct Report {
 };
 
 // Runs all benchmarks in `scratch`, and leaves their files there, closed. Call on the main thread. Fails with a job's
-// I/O error, kNoSpace, or kInterrupted after Ctrl-C.
+// I/O error, kNoSpace, kOverloaded if a thread can't be started, or kInterrupted after Ctrl-C.
 Result<Report> MeasureRows(const Plan& plan, const Scratch& scratch, const ClientSettings& settings,
                            ProgressLine& progress);
 

@@ -9,8 +9,8 @@ namespace {
 
 constexpr double kSaturated = 0.85;
 constexpr double kShortestSeconds = 0.25;  // shorter benchmarks can't be judged, as CPU time has a resolution of 10 ms
-// If no resource is saturated, network latency is reported as the bottleneck when one operation takes between
-// kFewestTrips and kMostTrips round-trip times.
+// If all load counters could be read and no resource is saturated, network latency is reported as the bottleneck when
+// one operation takes between kFewestTrips and kMostTrips round-trip times.
 constexpr double kFewestTrips = 0.5, kMostTrips = 4;
 // Event loops busy-poll for 60 µs before they sleep. At this many operations a second or more, polling alone can make a
 // thread look saturated.

@@ -24,8 +24,10 @@ struct Evidence {
   double seconds = 0;
   uint32_t jobs = 1;
   uint64_t operations = 0;
-  bool cached = false;    // the mount may have served this benchmark from its cache, without the servers
-  double round_trip = 0;  // idle round-trip time in seconds to the servers that this benchmark waits for; 0 if unknown
+  bool cached = false;  // the mount may have served this benchmark from its cache, without the servers
+  // Idle round-trip time in seconds to the servers that this benchmark waits for. 0 if unknown, or if the benchmark
+  // does not wait for each request.
+  double round_trip = 0;
   std::vector<Use> uses;
   std::vector<std::string> unseen;  // sources whose counters could not be read, such as "the mount"
 

@@ -32,7 +32,7 @@ int CallCache(const Descriptor& file, CacheCall& call) {
 }
 
 // Returns the state of the disk cache of the mount that holds `path`. Sends `action` with an offset beyond any file's
-// end, so kWarm and kDrop change nothing, and only check that the user may use them.
+// end, so kWarm and kDrop change nothing, and only check that the user may use them. kDropAll does empty the cache.
 Result<CacheCall> AskAboutCache(const std::string& path, CacheCall::Action action = CacheCall::kShow) {
   const Descriptor file(open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC | O_NOCTTY | O_DIRECT));
   const Descriptor directory(file ? -1 : open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));

@@ -55,10 +55,11 @@ class FileCommand {
   // Reports an error in the form "cannot remove 'shoal:/x': No such file or directory", where `what` is "cannot
   // remove".
   void Complain(const std::string& what, const std::string& path, const Error& error);
-  // Prints a warning, which does not count as an error. Thread-safe.
+  // Prints a warning, unless --json was given. It does not count as an error. Thread-safe.
   void Warn(const std::string& message);
 
-  // Writes `name` and then `end` to standard output. On a terminal, unprintable characters are escaped. Thread-safe.
+  // Writes `name` and then `end` to standard output. On a terminal, unprintable characters are escaped, unless `end` is
+  // a zero byte. Thread-safe.
   void Print(std::string_view name, char end = '\n');
   // shows_progress returns true if there is a terminal to show a progress line on, and ShowProgress sets that line's
   // text. Both are thread-safe.

@@ -23,8 +23,9 @@ namespace shoal::cli {
 namespace {
 
 // How long to wait for servers and mounts to pick up a changed key file. Servers check their key files every second,
-// and mounts report their keys every ten. kTimeoutWithOthers applies if all processes still awaited are on other
-// machines, where the file may not have been copied yet. Otherwise kKeyChangeTimeout applies.
+// and a mount may take ten seconds to report its keys. kTimeoutWithOthers applies if all that is still awaited is
+// servers and mounts with the cluster key on other machines, where the file may not have been copied yet. Otherwise
+// kKeyChangeTimeout applies.
 constexpr Duration kKeyChangeTimeout = 20s, kTimeoutWithOthers = 3s;
 
 using Holder = pb::ListKeysResponse::Holder;

@@ -1,4 +1,4 @@
-// shoal key create [FILE]: the secret that all parts of a cluster share.
+// shoal key create [FILE]: creates the secret key that a cluster's servers and clients share.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -40,7 +40,7 @@ int RunKeyCreate(const Arguments& arguments) {
       "Every server and client of the cluster needs the file: ssh HOST cat /etc/shoal/cluster.key | shoal key install\n"
       "Whoever has the key has full access.");
   if (auto exit = command.Parse(arguments)) return *exit;
-  // As from a shell's variable that is not set.
+  // Reject --meta with an empty value, which an unset shell variable would produce.
   const bool given = std::ranges::any_of(arguments, [](const auto& word) { return word.starts_with("--meta"); });
   if (given && meta.empty()) return command.Fail(Failure::Usage("--meta: the address is missing"));
   path = AbsolutePath(path);

@@ -14,8 +14,8 @@ namespace shoal::cli {
 
 // Searches chunkservers for metadata backups. It asks the chunkservers that the user names, any that connect to the
 // metaserver's port on this machine, and any on the metaservers' machines. Then it asks all chunkservers listed in the
-// backup that it found. Fails if a metaserver of the cluster is still running, since the metadata is then not lost.
-// Lives on a command's stack; the calls block.
+// backup that it found. Fails if it finds that a metaserver of the cluster is still running, since the metadata is then
+// not lost. Lives on a command's stack; the calls block.
 class BackupSearch {
  public:
   explicit BackupSearch(ClusterCommand& command) : command_(command) { loop_.Start(); }
@@ -28,8 +28,8 @@ class BackupSearch {
   // from which it came.
   std::expected<std::string, Failure> Fetch(const std::string& into);
 
-  // Returns the highest incarnation number that any chunkserver has recorded. That number rises each time the metadata
-  // is restored from a backup.
+  // Returns the highest incarnation number among the chunkservers that answered and the local `disk` given to Find.
+  // That number rises each time the metadata is restored from a backup.
   uint32_t incarnation() const { return incarnation_; }
   std::vector<std::string> silent() const;  // names of the chunkservers listed in the backup that did not answer
 

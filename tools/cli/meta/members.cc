@@ -112,8 +112,8 @@ std::expected<void, Failure> ChangeMembers(const ClientSettings& settings, const
   pb::ChangeStandbysRequest request;
   request.set_change(change);
   // When enabling standbys, send the host name or address by which this command reached the metaserver. If the
-  // connection itself went over loopback, the metaserver records this host as its own address for the standbys, unless
-  // the host is a loopback one too.
+  // connection itself went over loopback and the metaserver's key file lists metaserver addresses, the metaserver
+  // records this host as its own address for the standbys, unless the host is a loopback one too.
   request.set_name(change == pb::ChangeStandbysRequest::ENABLE ? metaserver->address().host : name);
   const auto changed = metaserver->Call<pb::ChangeStandbysResponse>(pb::CHANGE_STANDBYS, request);
   if (changed) return {};

@@ -21,15 +21,15 @@ std::expected<MemberView, Failure> AskOne(const ClientSettings& settings, const 
                                           const Address& address);
 
 // Returns the status of each metaserver that answers, with the primary first if there is one. Asks the metaservers in
-// `settings` and all that they name, and waits up to two seconds for each. If one answers at several addresses, prefers
-// the address in the member list. Fails if none answers, or if one belongs to another cluster.
+// `settings` and all that they name. Each gets two seconds to connect and two to answer. If one answers at several
+// addresses, prefers the address in the member list. Fails if none answers, or if one belongs to another cluster.
 std::expected<std::vector<MemberView>, Failure> AskMembers(const ClientSettings& settings, const std::string& verb);
 
 // Returns whether the metaserver answered at an address other than the one recorded for it in the member list.
 bool HasMoved(const MemberView& view);
 
 // Polls the primary metaserver until `wanted` accepts its status, and returns that status. Fails with kTimeout once
-// `settings.patience` has elapsed.
+// `settings.patience` has elapsed. Also fails if it can't connect to a primary, or is denied access.
 std::expected<pb::StandbyStatusResponse, Failure> AwaitMembers(
     const ClientSettings& settings, const std::string& verb,
     const std::function<bool(const pb::StandbyStatusResponse&)>& wanted);

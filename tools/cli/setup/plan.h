@@ -58,8 +58,9 @@ Outcome CheckHidesNoData(const Plan& plan, const std::string& mountpoint);
 // Returns the absolute paths of the data directories in `file`, without any ":capacity=" suffix.
 std::vector<std::string> DirectoriesIn(const SettingsFile& file);
 // AwaitLateKey and CheckLateKey handle a cluster key that arrives late on standard input (Plan::key_may_come). Both
-// fail if what arrives is not the key already installed. AwaitLateKey waits 15 s or more, but only if the plan adds
-// data directories. CheckLateKey waits up to `timeout`. Defined in late_key.cc.
+// fail if what arrives is not the key already installed. AwaitLateKey waits only if the plan adds data directories: up
+// to 15 s, or up to 120 s if the terminal is prompting for a password. CheckLateKey waits up to `timeout`. Defined in
+// late_key.cc.
 Outcome AwaitLateKey(Plan& plan);
 Outcome CheckLateKey(Plan& plan, Duration timeout = {});
 // Returns the advice to print when `shoal setup` is given the key of another cluster. It recommends leaving this
