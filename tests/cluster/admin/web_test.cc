@@ -1,4 +1,4 @@
-// The web page in a real browser: from the metaserver itself, and through `shoal web`.
+// Tests the status web page in a real browser, as served by the metaserver and by `shoal web`.
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <unistd.h>
@@ -24,7 +24,7 @@ class WebTest : public ::testing::Test {
     }
     ASSERT_FALSE(http_.empty());
   }
-  // `shoal web` with these words behind it; its port, when it serves.
+  // Starts `shoal web` with the extra arguments `words`, waits until it serves, and returns its port.
   uint16_t StartWeb(const std::string& words) {
     const std::string said = own_.path() + "/web.json";
     unlink(said.c_str());
@@ -40,7 +40,8 @@ class WebTest : public ::testing::Test {
     EXPECT_TRUE(url.starts_with("http://127.0.0.1:") && url.ends_with("/")) << url;
     return static_cast<uint16_t>(std::atoi(url.c_str() + url.rfind(':') + 1));
   }
-  // The first of a list in an answer of the metaserver's API that is `wanted`, as soon as there is one; else null.
+  // Polls `path` on the metaserver's HTTP API until the JSON array `list` has an element that satisfies `wanted`.
+  // Returns that element, or null after a timeout.
   json AwaitListed(const std::string& path, const std::string& list, const std::function<bool(const json&)>& wanted) {
     json found;
     Eventually([&] {
@@ -56,12 +57,13 @@ class WebTest : public ::testing::Test {
     });
     return found;
   }
-  // The page as it stands after some seconds of its life, and what the browser had to say.
+  // Loads `url` in headless Chromium. The outcome has the page's DOM after six seconds of virtual time as its stdout,
+  // and the browser's log as its stderr.
   Outcome Load(const std::string& url) {
     return RunProgram(
         {"chromium", "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
          "--user-data-dir=" + own_.path(), "--window-size=1200,900", "--enable-logging=stderr", "--v=0",
-         // Nothing but this server can be reached.
+         // Keep the browser from resolving any host except 127.0.0.1.
          "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--virtual-time-budget=6000", "--dump-dom", url},
         Milliseconds(60000 * kSlowness));
   }
@@ -77,7 +79,8 @@ int Count(const std::string& text, const std::string& what) {
   return n;
 }
 
-// Without such a sample, the chart of their latency has no line.
+// Returns true if the history sample includes data transfers. The page's chart of transfer latency has no line until
+// there is such a sample.
 bool HasTransfers(const json& sample) { return sample["transfer_mean_seconds"] > 0; }
 
 TEST_F(WebTest, ShowsTheClusterAsItIs) {
@@ -98,7 +101,8 @@ TEST_F(WebTest, ShowsTheClusterAsItIs) {
   cluster_->Kill("chunkserver-2");
   ASSERT_TRUE(
       Eventually([&] { return cluster_->Http("metaserver", "/api/status").find("SERVER_AWAY") != std::string::npos; }));
-  // After a reset connection it is dead only when its lease has ended. And each answer is kept for a while.
+  // If the server's connection was reset, it is declared dead only when its lease expires. The API also caches each
+  // reply for a while. So wait until each endpoint shows the death before loading the page.
   const auto is_dead = [](const json& server) { return server["state"] == "dead"; };
   ASSERT_TRUE(AwaitListed("/api/overview", "servers", is_dead).is_object());
   const json death = AwaitListed("/api/events", "events", [](const json& one) { return one["kind"] == "server-dead"; });
@@ -114,7 +118,8 @@ TEST_F(WebTest, ComesThroughTheCommandLine) {
   ASSERT_NE(WritePattern(cluster_->Path("file"), 3 << 20, 1), "");
   const std::string hostile = "<img src=x onerror=alert(1)>";
   ASSERT_EQ(Shell("mkdir '" + own_.path() + "/" + hostile + "'").exit, 0);
-  Outcome mounted = cluster_->Shoal({"mount", own_.path() + "/" + hostile});  // a client of that name
+  // The mount's client is named after this path.
+  Outcome mounted = cluster_->Shoal({"mount", own_.path() + "/" + hostile});
   ASSERT_EQ(mounted.exit, 0) << mounted.Text();
   ASSERT_TRUE(AwaitListed("/api/history", "samples", HasTransfers).is_object());
   const uint16_t port = StartWeb("--port 0");
@@ -122,7 +127,7 @@ TEST_F(WebTest, ComesThroughTheCommandLine) {
   cluster_->Shoal({"umount", own_.path() + "/" + hostile});
   ASSERT_EQ(page.exit, 0) << page.Text();
   EXPECT_EQ(Count(page.out, "All is well"), 1) << page.out;
-  // Servers, their disks, and how far each is verified; clients; history; events.
+  // The page must show the servers' disks and scrubbing progress, the clients, the history charts and the events.
   EXPECT_GE(Count(page.out, "chunkserver-3:/"), 1) << page.out;
   EXPECT_TRUE(std::regex_search(page.out, std::regex(" ago</td>|of a pass</td>"))) << page.out;
   EXPECT_GE(Count(page.out, "mount:" + cluster_->mount()), 1) << page.out;
@@ -132,7 +137,7 @@ TEST_F(WebTest, ComesThroughTheCommandLine) {
   EXPECT_EQ(Count(page.out, "<img"), 0) << page.out;
   EXPECT_EQ(Count(page.err, "Uncaught") + Count(page.err, "Refused to"), 0) << page.err;
 
-  // The metaserver goes and comes back: so does what the page asks for.
+  // `shoal web` must answer 503 while the metaserver is down, and 200 again once it is back.
   const auto answers = [&](const std::string& code) {
     const std::string get =
         "exec 3<>/dev/tcp/127.0.0.1/" + std::to_string(port) +
@@ -145,7 +150,7 @@ TEST_F(WebTest, ComesThroughTheCommandLine) {
   cluster_->StartMissing();
   EXPECT_TRUE(Eventually([&] { return answers(" 200 "); }));
 
-  // A port that was asked for must be free; the usual one need not.
+  // `shoal web` fails if the port given with --port is in use. If the default port is in use, it chooses another.
   Outcome taken = cluster_->Shoal({"web", "--port", std::to_string(port)});
   EXPECT_EQ(taken.exit, 1);
   EXPECT_EQ(taken.err, "shoal web: --port 127.0.0.1:" + std::to_string(port) +

@@ -1,4 +1,4 @@
-// The contract for scripts: dev clusters, JSON, exit codes, paths.
+// Tests what scripts rely on in the `shoal` command: dev clusters, JSON output, exit codes and path arguments.
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <gtest/gtest.h>
@@ -20,7 +20,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// One cluster for all tests of this file.
+// A fixture whose tests all share one cluster.
 class Cli : public testing::Test {
  protected:
   static void SetUpTestSuite() { cluster_ = Cluster::Start().release(); }
@@ -53,7 +53,7 @@ TEST_F(Cli, EvictHasItsSchema) {
   EXPECT_EQ(object["error"]["next"], "shoal clients");
 }
 
-// As on a machine that is set to FIPS mode and lacks the provider.
+// Simulates a machine whose OpenSSL is set to FIPS mode but lacks the FIPS provider.
 TEST_F(Cli, AnOpenSslWithoutAlgorithmsIsAnError) {
   const std::string config = cluster_->dir() + "/openssl.cnf", key = cluster_->dir() + "/cluster.key";
   std::ofstream(config)
@@ -119,7 +119,8 @@ TEST_F(Cli, EveryAnswerHasItsSchema) {
 }
 
 TEST_F(Cli, TrashQuotasAndSnapshotsHaveTheirSchemas) {
-  const auto own = Cluster::Start({.chunkservers = 1, .replicas = 1, .mount = false});  // the shared one uses none
+  // Use a separate cluster, so that the shared one stays free of trash, quotas and snapshots.
+  const auto own = Cluster::Start({.chunkservers = 1, .replicas = 1, .mount = false});
   ASSERT_NE(own, nullptr);
   const auto expect = [&](const std::vector<std::string>& arguments, const std::string& verb, const char* member) {
     auto object = own->Json(arguments);
@@ -168,7 +169,7 @@ TEST_F(Cli, PathsBothWays) {
   EXPECT_EQ(cluster_->Json({"stat", cluster_->Path("a")})["type"], "directory");
   ASSERT_EQ(symlink("nowhere", cluster_->Path("link").c_str()), 0);
   EXPECT_EQ(cluster_->Json({"stat", cluster_->Path("link")})["type"], "symlink");
-  // A local path tells the cluster by itself.
+  // Given a path in a mount, the command finds the cluster without --config.
   Outcome alone = RunProgram({Program("shoal"), "stat", cluster_->Path("a/b/file")});
   EXPECT_EQ(alone.exit, 0) << alone.Text();
   EXPECT_EQ(cluster_->Shoal({"stat", "/etc/passwd"}).exit, 1);
@@ -251,8 +252,9 @@ TEST_F(Cli, FsckEndsWithItsSummaryOnTheSameScreen) {
   cluster_->StartMissing();
 }
 
-// A process whose mount namespace has a copy of the mount, as `ip netns exec` has one, and a service with directories
-// of its own. Without the mounts of tests beside this one, whose processes would wait for it.
+// Starts a process whose mount namespace keeps a copy of `mount`, as happens with `ip netns exec` or a service with
+// private directories. It unmounts its copies of other Shoal mounts, which belong to tests running in parallel, because
+// it would keep their mount processes from exiting.
 std::unique_ptr<Process> CopyMount(const std::string& mount) {
   const std::string keep = "findmnt -nr -o TARGET -t fuse.shoal | grep -vxF " + mount + " | xargs -r umount -l";
   auto other =
@@ -281,7 +283,8 @@ TEST_F(Cli, StartMountsAgainWhileAnotherMountNamespaceKeepsTheMount) {
   EXPECT_EQ(cluster_->Pid("mount"), second);
 }
 
-// Until then it has its log open, and the directory's file system can't be unmounted.
+// `shoal dev stop` must wait until a server has exited, not just released its pid file. Until then the server has its
+// log open, so the file system that holds the cluster's directory can't be unmounted.
 TEST_F(Cli, StopAwaitsTheExitOfAServerThatHasReleasedItsPidFile) {
   cluster_->Kill("chunkserver-3");
   const char* lingering = R"(
@@ -306,7 +309,8 @@ time.sleep(2)
   cluster_->StartMissing();
 }
 
-// It could not write out without the servers.
+// `shoal dev stop` must also end the process of a mount that survives only in another mount namespace. Once the servers
+// have stopped, that process could not flush its writes.
 TEST_F(Cli, StopEndsTheProcessOfAMountThatOnlyAnotherNamespaceKeeps) {
   if (geteuid() != 0) GTEST_SKIP() << "only root can make a mount namespace";
   const std::string command = "/proc/" + std::to_string(cluster_->Pid("mount")) + "/cmdline";
@@ -349,7 +353,8 @@ TEST_F(Cli, StartSaysWhatItWaitsForAndSeesAServerEnd) {
 }
 
 TEST_F(Cli, AddedServerTakesData) {
-  for (int i = 0; i < 2; ++i) {  // which leaves no numbers of servers out
+  // Restart the metaserver twice, to check below that restarts leave no gaps in the servers' ids.
+  for (int i = 0; i < 2; ++i) {
     cluster_->Kill("metaserver");
     cluster_->StartMissing();
   }
@@ -363,7 +368,7 @@ TEST_F(Cli, AddedServerTakesData) {
     EXPECT_EQ(servers[i]["id"], i + 1);
     EXPECT_EQ(servers[i]["version"], cluster_->Json({"version"})["version"]);
   }
-  // All of them lie on one file system, which has its space once.
+  // All the servers store their data on one file system, whose capacity must be counted only once.
   auto status = cluster_->Json({"status"});
   EXPECT_EQ(status["capacity_bytes"], servers[0]["capacity_bytes"]);
   EXPECT_EQ(servers[3]["capacity_bytes"], servers[0]["capacity_bytes"]);
@@ -380,7 +385,8 @@ TEST_F(Cli, AddedServerTakesData) {
   EXPECT_TRUE(used) << "40 new files, and none has a copy on the new server";
 }
 
-// What df shows is what can be written, deleting makes room at once, and a full cluster starts all the same.
+// Fills a cluster until `shoal df` shows no free space. `dev start` must then say that the cluster can't be written to,
+// and deleting files must allow the next write at once.
 TEST(CliAlone, AFullCluster) {
   ClusterOptions options;
   options.chunkservers = 2;
@@ -433,8 +439,8 @@ TEST(CliAlone, LostMetadataIsNotReplacedByNew) {
   EXPECT_TRUE(fs::exists(cluster->Path("f")));
 }
 
-// Other programs that listen on ports of a cluster's servers: on those of the settings that `which` matches. They go
-// with it.
+// Simulates other programs that occupy a dev cluster's ports. Listens, until it is destroyed, on the ports of the
+// settings whose names match the regex `which`.
 class Squatters {
  public:
   Squatters(const std::string& dir, const std::string& which) {
@@ -464,7 +470,8 @@ class Squatters {
   std::vector<int> listening_;
 };
 
-// Others may take ports between their choice and the servers' start, as another cluster that starts at this moment.
+// Another program, such as a second cluster that is starting, may take a port after `shoal dev start` has chosen it but
+// before the server binds it.
 TEST(CliAlone, ClustersWhosePortsAreTakenChooseOthers) {
   TempDir own;
   const std::string bin = own.path() + "/bin", dir = own.path() + "/c", wait = own.path() + "/wait";
@@ -487,7 +494,8 @@ TEST(CliAlone, ClustersWhosePortsAreTakenChooseOthers) {
   Outcome outcome = starting->Wait(Milliseconds(60000) * kSlowness);
   EXPECT_EQ(outcome.exit, 0) << outcome.Text();
 
-  // A stopped cluster has no ports either. Its metaserver's address stays, as mounts may wait for it.
+  // Other programs may also take ports while the cluster is stopped. It then chooses new HTTP ports. But it fails to
+  // start rather than change the metaserver's address, since mounts may be waiting to reconnect there.
   ASSERT_EQ(RunProgram({Program("shoal"), "dev", "stop", "--dir", dir}).exit, 0);
   {
     const Squatters http(dir, "http");
@@ -514,11 +522,11 @@ TEST(CliAlone, WipeLeavesNothing) {
   Outcome wiped = cluster->Shoal({"dev", "wipe", "--dir", dir});
   EXPECT_EQ(wiped.exit, 0) << wiped.Text();
   EXPECT_FALSE(fs::exists(dir));
-  // Its directory is free for a new one.
+  // A new, empty cluster can be started in the wiped directory.
   Outcome again = RunProgram({Program("shoal"), "dev", "start", "--dir", dir, "--chunkservers", "1", "--no-mount"});
   EXPECT_EQ(again.exit, 0) << again.Text();
   EXPECT_FALSE(fs::exists(dir + "/mnt/f"));
-  // One that is interrupted is not taken for a cluster, and goes on the next time.
+  // Simulate an interrupted wipe. `dev start` must refuse the remains, and a second `dev wipe` must finish the job.
   ASSERT_EQ(RunProgram({Program("shoal"), "dev", "stop", "--dir", dir}).exit, 0);
   fs::rename(dir + "/dev.json", dir + "/dev.json.wiped");
   fs::remove_all(dir + "/metaserver");
@@ -532,7 +540,8 @@ TEST(CliAlone, WipeLeavesNothing) {
   EXPECT_EQ(again.exit, 0) << again.Text();
 }
 
-// Whatever the working directory, and whatever the cluster's directory is called.
+// The commands that `shoal` suggests must work when pasted, from any working directory, and even if the cluster's
+// directory has a name that needs quoting.
 TEST(CliAlone, PrintedCommandsWorkAsTheyStand) {
   ClusterOptions options;
   options.chunkservers = options.replicas = 1;
@@ -558,7 +567,7 @@ TEST(CliAlone, PrintedCommandsWorkAsTheyStand) {
   EXPECT_EQ(cluster->Shoal({"status"}).exit, 0);
 }
 
-// As a home directory on another disk.
+// The cluster's directory is reached through a symlink, as when a home directory is on another disk.
 TEST(CliAlone, ADirectoryBehindALink) {
   TempDir own;
   fs::create_directory(own.path() + "/there");

@@ -1,4 +1,5 @@
-// What `cmake --install` puts in place: programs, mount helper, and a library that another project finds and uses.
+// Tests what `cmake --install` installs: the programs, the mount helper, and a library that another project can find
+// and use.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <unistd.h>
@@ -34,7 +35,7 @@ TEST(Install, APackageThatOthersBuildWith) {
   EXPECT_EQ(hello.exit, 0) << hello.Text();
   EXPECT_EQ(hello.out, "hello from libshoal\n");
 
-  // A C compiler, with pkg-config.
+  // Build and run C programs against the installed library, with the flags from pkg-config.
   const std::string in_c =
       "set -e; cd " + build + "; export PKG_CONFIG_PATH=$(dirname $(find " + root +
       " -name shoal.pc)); run() { gcc -std=c99 -pedantic -Wall -Wextra -Werror -o in_c $1 $(pkg-config "
@@ -52,8 +53,8 @@ TEST(Install, APackageThatOthersBuildWith) {
   EXPECT_EQ(manual.exit, 0) << manual.Text();
   EXPECT_EQ(manual.err, "");
 
-  // A program that was compiled with the headers of the first release. That library's symbols had no versions, so the
-  // program is linked with one that has just their names.
+  // A program built for the first release must still run with today's library. That release's symbols were unversioned.
+  // So compile with its headers, and link against a stub library that defines only the unversioned names.
   Outcome old = Shell(
       "set -e; cd " + build + "; g++ -std=c++23 -c -I" + source + "/tests/cluster/install/released " + source +
       "/tests/cluster/formats/client_v1.cc -o old.o; nm -u old.o | awk '$2 ~ /5shoal/ { print \".globl \" $2 \"\\n.type \" "
@@ -64,7 +65,8 @@ TEST(Install, APackageThatOthersBuildWith) {
   EXPECT_EQ(old.out, "done\n");
 }
 
-// FetchContent and add_subdirectory: the library alone, with the flags of the project that takes it in.
+// A project that includes Shoal's sources with FetchContent or add_subdirectory must get only the library, built with
+// that project's own flags.
 TEST(Install, SourcesThatOthersTakeIn) {
   TempDir place;
   const std::string source = SourceDir(), build = place.path() + "/build";
@@ -80,7 +82,8 @@ TEST(Install, SourcesThatOthersTakeIn) {
        {"-Werror", "-Wall", "mold", "ccache", "gtest", "fuse3", "metaserver/ops", "shoal-chunkserver"})
     EXPECT_EQ(commands.out.find(none), std::string::npos) << none;
   EXPECT_EQ(Shell("ctest --test-dir " + build + " -N").out.find("cli_test"), std::string::npos);
-  // The library takes minutes to build, with the same sources and targets as always. What uses it is compiled.
+  // Compile only the program that uses the library. The library itself would take minutes, and has the same sources and
+  // targets as in the normal build.
   Outcome compiled =
       Shell("cd " + build + " && ninja $(ninja -t targets all | sed -n 's/^\\(.*hello.cc.o\\): .*/\\1/p')");
   EXPECT_EQ(compiled.exit, 0) << compiled.Text();

@@ -1,4 +1,4 @@
-// Random operations on two mounts by turns, the same on a local directory: every result must be the same.
+// Runs random operations on two mounts in turn, and the same operations on a local directory. All results must match.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <gtest/gtest.h>
@@ -24,14 +24,16 @@ TEST_P(Turns, TwoMountsAreLikeOneLocalDirectory) {
   umask(022);
   TwoMounts mounts(GetParam());
   TempDir local;
-  const std::string& above = mounts.cluster().dir();  // of mode 0700, as what it is in
+  // This directory and its parent have mode 0700. Open them up, so that other users can reach the mounts.
+  const std::string& above = mounts.cluster().dir();
   for (const std::string& closed : {above + "/..", above}) ASSERT_EQ(chmod(closed.c_str(), 0711), 0);
   Side ours({mounts.a(""), mounts.b("")}), theirs({local.path()});
   ExpectAlike(&ours, &theirs, 10'000, above);
 }
 
-// ACLs and extended attributes, by several users. It stays on one mount for a while, and often begins a new directory,
-// since only there a mount answers by itself. Owner: a test.
+// Performs random operations on ACLs and extended attributes, as several users. It stays on one mount for a while and
+// often starts a new directory, because only in such a directory does a mount complete operations without waiting for
+// the metaserver.
 class AclSide : public Side {
  public:
   using Side::Side;
@@ -47,8 +49,8 @@ class AclSide : public Side {
   std::string Place(Random& random);
   std::string Act(Random& random);
 
-  size_t used_ = 0;  // the mount
-  int top_ = 0;      // the directory
+  size_t used_ = 0;  // selects the mount in use, modulo the number of mounts
+  int top_ = 0;      // the number that names the current top-level directory
 };
 
 std::string AclSide::Acl(Random& random) {
@@ -84,7 +86,8 @@ std::string AclSide::Place(Random& random) {
   with_ += " " + name;
   const std::string path = roots_[used_ % roots_.size()] + "/" + name;
   struct stat st {};
-  (void)lstat(path.c_str(), &st);  // as in Side::Path
+  // Refreshes the kernel's cached owner and mode, which the other mount may have changed.
+  (void)lstat(path.c_str(), &st);
   return path;
 }
 

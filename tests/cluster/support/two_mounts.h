@@ -12,21 +12,26 @@
 
 namespace shoal::test {
 
-// What a kernel can be told to forget. Older ones are imitated by leaving a feature out.
+// A way in which the kernel caches file names, for running a test under each. An older kernel is imitated by disabling
+// the feature that `left_out` names.
 struct KernelMode {
   const char* name;
   const char* left_out;
-  const char* options;  // of the second mount
+  const char* options;  // mount options for the second mount
   friend void PrintTo(const KernelMode& mode, std::ostream* out) { *out << mode.name; }
 };
-inline constexpr KernelMode kCachedNames{"CachedNames", "", ""};                            // Linux 6.2
-inline constexpr KernelMode kNoExpiry{"NoExpiry", "mount:expiry", ""};                      // 5.14
-inline constexpr KernelMode kNoNames{"NoNames", "", "entry_timeout=0,negative_timeout=0"};  // as the CSI driver mounts
+// The kernel can be told to expire a cached name, as in Linux 6.2.
+inline constexpr KernelMode kCachedNames{"CachedNames", "", ""};
+// The kernel can't be told to expire a cached name, as in Linux 5.14.
+inline constexpr KernelMode kNoExpiry{"NoExpiry", "mount:expiry", ""};
+// The second mount caches no names. The Kubernetes CSI driver mounts like this.
+inline constexpr KernelMode kNoNames{"NoNames", "", "entry_timeout=0,negative_timeout=0"};
 
-// Two mounts on one machine, each with a process of its own, are two machines to each other. Owner: a test; one thread.
+// Starts a cluster with two mounts. Each mount has its own process and caches, so they behave like clients on two
+// machines. Use from one thread.
 class TwoMounts {
  public:
-  // `options`: of the second mount (-o). Fails the test when it can't be mounted.
+  // `options` are the second mount's -o options. Fails the test if that mount fails.
   explicit TwoMounts(const std::string& options = {}) : cluster_(Cluster::Start()) {
     if (!cluster_) return;
     second_ = cluster_->dir() + "/mnt2";

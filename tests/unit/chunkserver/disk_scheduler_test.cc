@@ -1,4 +1,4 @@
-// How a disk's time is shared, on a played disk with a clock of its own.
+// Tests how DiskScheduler shares a disk's time between clients, on a simulated disk with a simulated clock.
 #include "chunkserver/disk/disk_scheduler.h"
 
 #include <gtest/gtest.h>
@@ -13,7 +13,8 @@ namespace {
 
 constexpr Requester kLone{1, 1, 1}, kBusy{1, 1, 2};
 
-// Each job sends its next request `pause` after the last has ended.
+// A simulated client with `jobs` concurrent request streams. Each stream sends its next request `pause` after its
+// previous one has ended.
 struct PlayedLoad {
   Requester who;
   int jobs = 1;
@@ -21,10 +22,11 @@ struct PlayedLoad {
   DiskJob::Access access = DiskJob::Access::kRead;
   bool background = false;
   int done = 0;
-  Duration longest{};  // from a request to its end
+  Duration longest{};  // the longest latency of a request so far
 };
 
-// With a depth of one, the device serves requests and syncs one after the other. Else it serves all at once.
+// A simulated disk behind a DiskScheduler. With a queue depth of one, it serves requests and syncs one at a time.
+// Otherwise it serves all that the scheduler starts in parallel.
 class PlayedDisk {
  public:
   explicit PlayedDisk(size_t depth) : turns_(depth, std::max<size_t>(2, depth)), serial_(depth == 1) {}
@@ -34,7 +36,7 @@ class PlayedDisk {
     for (int i = 0; i < load.jobs; ++i) Send(loads_.size() - 1);
     return loads_.back();
   }
-  // The counts begin anew.
+  // Resets each load's statistics, and advances the simulation by `time`.
   void Run(Duration time) {
     for (PlayedLoad& load : loads_) load.done = 0, load.longest = {};
     const DiskScheduler::Time end = now_ + time;

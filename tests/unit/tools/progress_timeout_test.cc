@@ -6,7 +6,8 @@
 namespace shoal::cli {
 namespace {
 
-// `shoal dev start` waits for standbys as long as their copy of the metadata grows.
+// The timeout restarts only when the reported progress reaches a new maximum. `shoal dev start` uses that to wait for
+// standby metaservers as long as their copy of the metadata grows.
 TEST(ProgressTimeout, CountsAnewAfterProgressOnly) {
   ProgressTimeout timeout(500ms);
   ASSERT_TRUE(test::Eventually([&] { return timeout.over(); }));
@@ -14,7 +15,7 @@ TEST(ProgressTimeout, CountsAnewAfterProgressOnly) {
   EXPECT_FALSE(timeout.over());
   ASSERT_TRUE(test::Eventually([&] { return timeout.over(); }));
   timeout.NoteProgress(100);
-  timeout.NoteProgress(40);  // a copy that has begun again
+  timeout.NoteProgress(40);  // lower progress, as when a copy starts over, does not count
   EXPECT_TRUE(timeout.over());
 }
 

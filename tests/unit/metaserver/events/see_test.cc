@@ -1,4 +1,4 @@
-// Events over the wire, what goes on at this moment, and health.
+// Tests the metaserver's EVENTS request, its statistics of current activity, and its health checks.
 #include <thread>
 
 #include "common/base/busiest.h"
@@ -17,8 +17,8 @@ namespace {
 TEST(BusiestTest, FindsTheHeavyAmongVeryMany) {
   Busiest<int, uint64_t> sketch(16);
   for (int i = 0; i < 100'000; ++i) {
-    sketch.Count(1'000 + i) += 1;          // each once
-    if (i % 8 == 0) sketch.Count(7) += 1;  // an eighth of all
+    sketch.Count(1'000 + i) += 1;          // many keys, each counted once
+    if (i % 8 == 0) sketch.Count(7) += 1;  // and one heavy key, counted in every eighth iteration
   }
   uint64_t seven = 0, most = 0, keys = 0;
   sketch.ForEach([&](int key, uint64_t value) {
@@ -75,7 +75,8 @@ TEST_F(SeeTest, EventsAreFilteredAndFollowed) {
   follow.set_wait_ms(60'000);
   std::thread later(
       [this] { On([](Parts& parts) { parts.journal.Note({.kind = EventKind::kRebalance, .text = "now"}); }); });
-  pb::EventsResponse next = Events(follow);  // whether it was before or after
+  // Must return the new event, whether that is noted before or during this call.
+  pb::EventsResponse next = Events(follow);
   later.join();
   ASSERT_EQ(next.events_size(), 1);
   EXPECT_EQ(next.events(0).text(), "now");
@@ -98,7 +99,7 @@ TEST_F(SeeTest, CommandsComeAndGoWithoutAnEvent) {
 TEST_F(SeeTest, TopKnowsWhoAndWhere) {
   const uint64_t directory = fs.Mkdir(kRoot, "busy")->inode();
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(fs.CreateFile(directory, "f" + std::to_string(i)).has_value());
-  // As the driver counts what comes over the network.
+  // Feed in the statistics by hand, since only requests that arrive over the network are counted automatically.
   pb::HeartbeatRequest heartbeat;
   heartbeat.set_server(3);
   heartbeat.mutable_traffic()->set_reads(10);
@@ -113,7 +114,7 @@ TEST_F(SeeTest, TopKnowsWhoAndWhere) {
       parts.top.Count(pb::CREATE, caller, {InodeId(directory), InodeId(1000 + i)}, 1ms);
       parts.top.Count(pb::COMMIT_WRITE, caller, {{}, InodeId(1000 + i)}, 3ms);
     }
-    parts.top.Count(pb::HEARTBEAT, {}, {}, 1s);  // no client's
+    parts.top.Count(pb::HEARTBEAT, {}, {}, 1s);  // not a client's request, so it must not appear in the totals
     parts.top.Count(heartbeat);
   });
   Task<void> wait = h.parts().top.WaitForNext(0, SteadyTime::max());
@@ -178,7 +179,7 @@ TEST(HealthTest, NamesWhatIsWrongTheWorstFirst) {
   for (const HealthCode& code : HealthCodes()) EXPECT_FALSE(code.meaning.empty() || code.next.empty()) << code.code;
 }
 
-// What to do depends on the situation, not only on the code.
+// The advice for a health problem depends on the cluster's state, not only on the problem's code.
 TEST(HealthTest, TheNextStepFitsTheSituation) {
   pb::Overview overview;
   pb::ClusterStatusResponse& status = *overview.mutable_status();
@@ -342,7 +343,7 @@ TEST(HealthTest, NamesBothEndsOfABrokenPathAndWhatOpensIt) {
   EXPECT_NE(CheckHealth(overview, {}, false)[0].next().find("advertise"), std::string::npos);
 }
 
-// One error that says what it means, instead of a warning for each directory.
+// A full cluster gives the single error FULL, instead of a DISK_FULL warning for each disk.
 TEST(HealthTest, AFullFileSystemIsAnError) {
   pb::Overview overview;
   pb::ClusterStatusResponse& status = *overview.mutable_status();
