@@ -182,7 +182,7 @@ class LeaseBook {
   bool HasLocations(InodeId inode) const;
   // KeepLocationsLonger keeps a file's chunk locations for this long. It is for prefetched locations, since the open
   // may come much later. Its caller must limit the number of such files.
-  static constexpr std::chrono::minutes kLocatedAhead{5};  // the chunks' access tokens last at least ten
+  static constexpr std::chrono::minutes kLocatedAhead{5};  // the chunks' capabilities last at least ten minutes
   void KeepLocationsLonger(InodeId inode);
 
   // Lowers the lease to the mode `left`, because the metaserver recalls it. Unless `left` is kNone, the cached names

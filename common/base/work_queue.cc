@@ -82,8 +82,8 @@ void WorkQueue::StartThread() {
 }
 
 // Wakes or starts one worker if work is queued and no worker is about to take it, and releases `lock`. That worker
-// calls this again once it has taken a callback. So threads are added while the others wait for the disk, but not while
-// they wait for a processor.
+// calls this again once it has taken a callback, which it can't while it waits for a processor. So the pool grows while
+// its workers wait for the disk, but not while the processors are busy.
 void WorkQueue::CallOne(std::unique_lock<std::mutex>& lock) {
   if (queue_.empty() || searching_ > 0 || stopping_) return lock.unlock();
   if (!asleep_.empty()) {

@@ -17,7 +17,7 @@ struct ExpectedReplica {
   uint64_t chunk = 0;
   uint64_t instance = 0;
   uint32_t version = 0;
-  bool member = false;  // belongs to a chunk; if false, it awaits deletion and may already be gone
+  bool member = false;  // belongs to a chunk; if false, it is kept or awaits deletion, and may already be gone
   bool listed = false;  // the server's list contains it
 
   uint64_t digest() const;

@@ -96,8 +96,8 @@ class FilledSite(Site):
         subprocess.run([*COPY, path, self.top / "saved"], check=True)
 
     def await_later_mark(self, witness: str) -> None:
-        """Writes until the server `witness` has heard from the metaserver that the saved data directory's mark has
-        risen since it was saved. The mark is a counter in the file `history` that rises with writes."""
+        """A data directory's mark is a counter in its file `history` that rises with writes. This writes until the
+        server `witness` knows of a higher mark for that directory than the saved copy has."""
         saved = (self.top / "saved/history").read_bytes()
         disk, mark = struct.unpack_from("<QQ", saved, 16)
 
