@@ -86,7 +86,9 @@ Status History::Advance(uint64_t above) {
     const MutexLock lock(mutex_);
     written_ = resumed_ = false;
     last_advance_ = Now();
-    touched_before_.merge(std::exchange(touched_, {}));  // it still holds the chunks of an advance that failed
+    // After an advance has failed, touched_before_ still holds its chunks. Keep those, but bound the set's growth.
+    if (touched_before_.size() < kMaxTouched) touched_before_.merge(touched_);
+    touched_.clear();
   }
   HistoryHeader header = header_;
   header.mark = std::max(header.mark, above) + 1;
