@@ -12,6 +12,7 @@
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/permission.h"
+#include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/mode.h"
 #include "metaserver/sessions/slices.h"
 
@@ -51,13 +52,14 @@ Ownership OwnerOfGrowth(const pb::Caller& caller, const pb::InodeRecord& inode) 
 }  // namespace
 
 CreditLedger::CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients,
-                           const AreaTable& areas, Mode& mode, Metrics& metrics)
+                           const AreaTable& areas, Mode& mode, const HandIn& hand_in, Metrics& metrics)
     : background_(background),
       driver_(driver),
       sessions_(sessions),
       clients_(clients),
       areas_(areas),
       mode_(mode),
+      hand_in_(hand_in),
       refusals_(metrics.counter("shoal_metaserver_quota_refusals_total", "Requests that a quota refused")) {}
 
 void CreditLedger::Register() {
@@ -304,6 +306,8 @@ Task<void> CreditLedger::RunRecall(SessionId id) {
     request.set_quotas_changed(std::exchange(recalls_[id], {}).quotas_changed);
     const Status returned = co_await clients_.WriteOut(id, pb::RECALL_CREDIT, &request, SteadyTime::max());
     if (!returned) co_return;  // the metaserver is stopping
+    // A client answers a recall even while it replays changes that a power cut has lost. Those add to the usage too.
+    while (hand_in_.Awaits(id) && !background_.stopping()) co_await background_.WaitForChange();
   }
   recalls_.erase(id);
   Forget(id);

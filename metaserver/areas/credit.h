@@ -9,6 +9,7 @@
 
 namespace shoal::meta {
 
+class HandIn;
 class Mode;
 
 // Enforces quotas. Clients acknowledge creates and writes before the metaserver hears of them, and pay with *credit*: a
@@ -25,7 +26,7 @@ class Mode;
 class CreditLedger {
  public:
   CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients, const AreaTable& areas,
-               Mode& mode, Metrics& metrics);
+               Mode& mode, const HandIn& hand_in, Metrics& metrics);
   void Register();
 
   // Checks an operation's usage `changes` against the quotas. Refuses the operation if it exceeds a limit, with
@@ -92,6 +93,7 @@ class CreditLedger {
   ClientCalls& clients_;
   const AreaTable& areas_;
   Mode& mode_;
+  const HandIn& hand_in_;
   std::map<Account, std::unordered_map<SessionId, Amount>> credit_;
   std::unordered_map<SessionId, Recall> recalls_;
   std::vector<SessionId> starting_;  // sessions in `recalls_` whose recall StartRecalls has yet to start

@@ -29,7 +29,7 @@ AreaService::AreaService(const Environment& env, const Namespace& ns, FileSystem
       client_keys_(client_keys),
       background_(env.loop, ns.driver, [this] { Tick(); }),
       clients_(background_, ns.driver, ns.commit, ns.sessions, ns.leases, areas_),
-      credit_(background_, ns.driver, ns.sessions, clients_, areas_, ns.mode, env.metrics),
+      credit_(background_, ns.driver, ns.sessions, clients_, areas_, ns.mode, hand_in, env.metrics),
       first_count_(background_, ns.driver, ns.commit, areas_, db),
       area_ops_(env.loop, ns, areas_, primacy, journal, credit_, first_count_),
       owner_ops_(ns, areas_, primacy, journal, credit_, area_ops_),

@@ -59,6 +59,8 @@ class HandIn final : public Component, CoreContext {
   // `go` is called when it is over.
   void Hold(std::move_only_function<void()> go) { held_.push_back(std::move(go)); }
   Task<void> WaitUntilOver();
+  // Returns whether a session from before the start is not back yet, or has more lost changes to replay.
+  bool Awaits(SessionId session) const { return waiting_.contains(session); }
 
   // Who is waited for after a take-over, and for how much longer.
   void Fill(pb::StandbyStatusResponse* status) const;
