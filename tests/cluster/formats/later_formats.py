@@ -1,4 +1,4 @@
-"""The frozen stores with a feed, a disk cache and the cluster's own backup open whole (README.md)."""
+"""The frozen stores with a feed, a disk cache, the cluster's own backup and limits by owner open whole (README.md)."""
 
 import json
 import os
@@ -47,3 +47,19 @@ def test_the_backup_that_chunkservers_keep() -> None:
         site.await_sound()
         assert site.read("shoal:/home/link") == b"second"
         assert site.read("shoal:/home/.snapshots/one/file") == b"first"
+
+
+def test_limits_by_owner_and_counts_of_snapshots() -> None:
+    with Site(2, capacity="96MiB") as site:
+        unpack(site, "v7.tar.gz")
+        site.start(*site.servers)
+        site.await_sound()
+        owners = site.ask("quota", "show", "shoal:/shared", "--users", "--groups")["owners"]
+        assert [(one["kind"], one["id"], one["used_bytes"], one["max_bytes"], one["max_files"]) for one in owners] == [
+            ("user", 4001, 3000, 2 << 20, 10),
+            ("user", 4002, 1000, 1 << 20, 10),
+            ("group", 5000, 4000, 3 << 20, None),
+        ]
+        schedule = site.ask("snapshot", "schedule", "shoal:/shared")
+        assert (schedule["every_seconds"], schedule["daily"], schedule["monthly"]) == (86400, 30, 12)
+        assert site.read("shoal:/shared/.snapshots/auto-20270105-120324/4001") == b"x" * 3000
