@@ -31,6 +31,8 @@ std::span<const pb::ReplicaReport* const> FirstBatchOf(std::span<const pb::Repli
 
 }  // namespace
 
+void InventoryJudge::Begin(ServerId server) { counters_.unknown_replicas.Add(-std::exchange(kept_[server], 0)); }
+
 Task<Result<bool>> InventoryJudge::JudgeAll(ServerId server, const ReplicaDifferences* differences) {
   counters_.judged_replicas.Add(differences->size());
   Inquiry inquiry{server};

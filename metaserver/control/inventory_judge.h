@@ -35,7 +35,7 @@ class InventoryJudge : ChunkContext {
         unknown_(unknown),
         adopter_(adopter) {}
   // Call when an inventory of `server` begins. Takes the findings of its last one out of the gauge of unknown replicas.
-  void Begin(ServerId server) { counters_.unknown_replicas.Add(-std::exchange(kept_[server], 0)); }
+  void Begin(ServerId server);
   // Handles all `differences`, in small batches between which it yields the thread. Returns false if it could not learn
   // whether the server has some of the replicas.
   Task<Result<bool>> JudgeAll(ServerId server, const ReplicaDifferences* differences);
