@@ -169,7 +169,7 @@ class SharedSizes(unittest.TestCase):
                 os.ftruncate(a, i * RECORD)
                 end = os.lseek(b, 0, os.SEEK_END) if i % 2 else i * RECORD - 10 + len(os.pread(b, 20, i * RECORD - 10))
                 if end != i * RECORD:
-                    wrong.append(i)
+                    wrong.append(f"round {i}: the file ends at {end}, not at {i * RECORD}")
         self.assertEqual(wrong, [])
 
     def test_shrinking_beside_a_writer(self) -> None:
