@@ -88,6 +88,14 @@ std::optional<long> CallOf(uint32_t thread) {
   return number;
 }
 
+// Returns the letter of the thread's state (proc_pid_stat(5)), or nullopt if the thread is gone or not visible.
+std::optional<char> StateOf(uint32_t thread) {
+  const std::string stat = ReadProc(thread, "stat");  // "PID (NAME) STATE ..."
+  const size_t paren = stat.rfind(')');
+  if (paren == stat.npos || paren + 2 >= stat.size()) return std::nullopt;
+  return stat[paren + 2];
+}
+
 }  // namespace
 
 std::vector<uint32_t> ParseGroups(std::string_view status) { return NumbersOf(LineOf(status, "Groups:")); }
@@ -195,14 +203,14 @@ SharedMapping SharedMappingOf(uint32_t thread, const std::string& device, uint64
 }
 
 std::optional<uint64_t> RunTime(uint32_t thread) {
-  const std::string stat = ReadProc(thread, "stat");  // "PID (NAME) STATE ..."
-  const size_t paren = stat.rfind(')');
-  if (paren == stat.npos || paren + 2 >= stat.size() || stat[paren + 2] != 'R') return std::nullopt;
+  if (StateOf(thread) != 'R') return std::nullopt;
   const std::string times = ReadProc(thread, "schedstat");
   uint64_t nanoseconds = 0;
   std::from_chars(times.data(), times.data() + times.size(), nanoseconds);
   return nanoseconds;
 }
+
+bool IsBlocked(uint32_t thread) { return StateOf(thread).value_or('D') == 'D'; }
 
 std::string ReadSystemCall(uint32_t thread) {
   std::string text = ReadProc(thread, "syscall");

@@ -86,6 +86,10 @@ SharedMapping SharedMappingOf(uint32_t thread, const std::string& device, uint64
 // Returns the CPU time in nanoseconds of a thread that is running or runnable, or 0 if the kernel doesn't count it.
 // Returns nullopt if the thread is sleeping, gone or not visible.
 std::optional<uint64_t> RunTime(uint32_t thread);
+// Returns whether the thread is in an uninterruptible sleep, as when it waits for a page or a lock of the kernel. A
+// thread that waits for a FUSE reply or for a mutex of its own process is not. Returns true if the thread is gone or
+// not visible, so that nobody waits in vain for it to block.
+bool IsBlocked(uint32_t thread);
 // Returns the system call in which the thread is blocked, with its arguments, as /proc/PID/syscall shows it. Returns ""
 // if that can't be read.
 std::string ReadSystemCall(uint32_t thread);

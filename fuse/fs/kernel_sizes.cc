@@ -21,8 +21,8 @@ constexpr Duration kLookAtThread = 1ms;
 constexpr Duration kSizeTimeout = 10s;  // timeout for a helper thread to set a file's size in the kernel
 constexpr Duration kTopLockHeld = 2s;   // how long a lookup thread may be blocked on the mount root's directory lock
 constexpr int kProbeTries = 16;
-// AwaitZeroing stops waiting for the thread that zeroes a cached page after finding it asleep this many times in a row.
-// The thread is then blocked on something slower than a read.
+// AwaitZeroing stops waiting for the thread that zeroes a cached page after finding it blocked this many times in a
+// row. The thread is then blocked on something slower than a read.
 constexpr int kLooksAsleep = 20;
 constexpr size_t kMaxStores = 16;  // limit on pending FUSE_NOTIFY_STOREs per file; each takes a thread
 constexpr size_t kMaxStuckProbes = 4;
@@ -65,7 +65,7 @@ struct KernelSizes::Probe {
   uint32_t thread = 0;
   uint64_t most_before = 0;          // the upper bound on the kernel's size before the LOOKUP was answered
   std::optional<Seen> seen;          // the kernel's attributes, written by the probe's thread
-  std::atomic<uint32_t> runner = 0;  // the id of the probe's thread, once it has started
+  std::atomic<uint32_t> runner = 0;  // the id of the probe's thread while it runs; otherwise 0
 };
 
 KernelSizes::KernelSizes(MountFs& fs)
@@ -123,7 +123,7 @@ Task<void> KernelSizes::AwaitZeroing(const KernelFile& file) {
   const uint32_t thread = file.in_flight.prober;
   for (int asleep = 0; !AreDone(probe) && asleep < kLooksAsleep;) {
     co_await fs_.caches().notifier().Await(probe, kLookAtThread);
-    asleep = RunTime(thread) ? 0 : asleep + 1;
+    asleep = IsBlocked(thread) ? asleep + 1 : 0;
   }
 }
 
@@ -171,18 +171,20 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lower
     RunWithoutDescriptors([&] {
       probe->runner = static_cast<uint32_t>(ThreadId());
       probe->seen = SeenBehind(device, name);
+      probe->runner = 0;
     });
   };
   const Notifications sent = {notifier.Run(std::move(look))};
   probe->sent = sent.front();
   const SteadyTime begun = std::chrono::steady_clock::now();
-  // Wait until the lookup thread ends or is blocked in the kernel. It counts as blocked only when seen asleep twice in
-  // a row, since the first time it may just have been waiting for our answer.
+  // Wait until the lookup thread ends or is blocked in the kernel. It must be found blocked twice in a row, since it
+  // may also block briefly on a lock that has nothing to do with the file. Waiting for a FUSE reply does not count:
+  // after the kernel has discarded the size, the thread may wait for the attributes of the mount's root.
   for (int asleep = 0; !AreDone(sent) && asleep < 2 && std::chrono::steady_clock::now() < begun + kSizeTimeout;) {
     co_await notifier.Await(sent, kLookAtThread);
     const bool overdue = std::chrono::steady_clock::now() > begun + kTopLockHeld;
     const uint32_t watched = probe->thread == 0 && overdue ? probe->runner.load() : probe->thread;
-    asleep = watched != 0 && !RunTime(watched) ? asleep + 1 : 0;
+    asleep = watched != 0 && IsBlocked(watched) ? asleep + 1 : 0;
   }
   probes_.erase(name);
   if (probe->outgrown) co_return true;

@@ -118,7 +118,7 @@ NotificationPtr Notifier::Run(std::function<void()> work) {
 bool Notifier::Sleeps(const NotificationPtr& sent) {
   const Job& job = static_cast<const Job&>(*sent);
   const uint32_t thread = job.thread;
-  return thread != 0 && !RunTime(thread) && job.thread == thread;
+  return thread != 0 && IsBlocked(thread) && job.thread == thread;
 }
 
 Task<void> Notifier::Await(NotificationPtr sent) {

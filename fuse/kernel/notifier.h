@@ -66,6 +66,7 @@ class Notifier {
   NotificationPtr Run(std::function<void()> work);
 
   // Returns whether the thread that is sending the notification is blocked in the kernel, for example on a locked page.
+  // A thread that waits for something else, such as a mutex or a FUSE reply, does not count (IsBlocked).
   static bool Sleeps(const NotificationPtr& sent);
   Task<void> Await(NotificationPtr sent);
   Task<void> Await(const Notifications& sent, Duration limit);

@@ -3,12 +3,20 @@
 
 #include <gtest/gtest.h>
 #include <linux/fuse.h>
+#include <sched.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
+#include <csignal>
 #include <cstring>
 #include <latch>
 
 #include "common/os/descriptor.h"
+#include "common/os/system_calls.h"
+#include "fuse/base/creds.h"
+#include "tests/support/eventually.h"
 
 namespace shoal::fuse {
 namespace {
@@ -94,6 +102,41 @@ TEST_F(NotifierTest, OneThatWaitsHoldsUpNeitherTheLoopNorOthers) {
   unlocked.count_down();
   RunOn(loop_, notifier_->Await(stuck, 1h));
   EXPECT_TRUE(OnLoop([&] { return AreDone(stuck) && !notifier_->busy(); }));
+}
+
+// Callers take Sleeps as proof that the kernel has begun the work, so a thread that waits elsewhere must not count.
+TEST_F(NotifierTest, AThreadThatWaitsForAMutexIsNotBlockedInTheKernel) {
+  std::latch unlocked(1);
+  std::atomic<uint32_t> thread = 0;
+  const NotificationPtr sent = OnLoop([&] {
+    return notifier_->Run([&] {
+      thread = static_cast<uint32_t>(ThreadId());
+      unlocked.wait();
+    });
+  });
+  EXPECT_TRUE(test::Eventually([&] { return thread != 0 && !RunTime(thread); }));
+  EXPECT_FALSE(Notifier::Sleeps(sent));
+  unlocked.count_down();
+  RunOn(loop_, notifier_->Await(sent));
+}
+
+// With CLONE_VFORK, the parent sleeps uninterruptibly until its child ends, as a thread does on a locked page.
+TEST_F(NotifierTest, AThreadInAnUninterruptibleSleepIsBlockedInTheKernel) {
+  const NotificationPtr sent = OnLoop([&] {
+    return notifier_->Run([&] {
+      const long child = syscall(SYS_clone, CLONE_VFORK | SIGCHLD, 0, 0, 0, 0);
+      if (child == 0) {
+        char byte = 0;
+        syscall(SYS_read, fuse_.get(), &byte, 1);
+        syscall(SYS_exit_group, 0);
+      }
+      EXPECT_EQ(waitpid(static_cast<pid_t>(child), nullptr, 0), child);
+    });
+  });
+  EXPECT_TRUE(test::Eventually([&] { return Notifier::Sleeps(sent); }));
+  EXPECT_EQ(write(kernel_.get(), "x", 1), 1);
+  RunOn(loop_, notifier_->Await(sent));
+  EXPECT_FALSE(Notifier::Sleeps(sent));
 }
 
 TEST_F(NotifierTest, QueuesWhatExceedsItsThreads) {
