@@ -146,6 +146,7 @@ Task<void> Inventory::CompareRanges(std::shared_ptr<Run> run) {
   while (!progress.unsettled.empty() && IsCurrent(*run) && !entry()->want_inventory) {
     co_await Pause(run.get(), &progress);
     progress.left = std::exchange(progress.unsettled, {});
+    progress.repeats = true;
     co_await CompareLeft(run.get(), &progress);
   }
   if (IsCurrent(*run)) entry()->inventory_open = false;
@@ -203,7 +204,7 @@ Task<Status> Inventory::ComparePage(Run* run, Progress* progress) {
   if (!differences) co_return Fail(std::move(differences).error());
   if (!IsCurrent(*run)) co_return Status();
   const ReplicaDifferences& found = *differences;
-  CO_TRY_ASSIGN(const bool settled, co_await judge_.JudgeAll(run->server, &found));
+  CO_TRY_ASSIGN(const bool settled, co_await judge_.JudgeAll(run->server, &found, progress->repeats));
 
   counters_.compared_replicas.Add(page.replicas.size());
   run->compared += page.replicas.size();

@@ -65,6 +65,7 @@ class Inventory : ChunkContext {
     std::deque<ChunkSpan> left, unsettled;
     size_t page = 0;  // the page size, in records
     Duration timeout{}, pause{};
+    bool repeats = false;  // `left` has only pages that were compared before, but stayed unsettled
   };
 
   std::shared_ptr<Run> Begin(ServerEntry& entry);

@@ -33,7 +33,7 @@ std::span<const pb::ReplicaReport* const> FirstBatchOf(std::span<const pb::Repli
 
 void InventoryJudge::Begin(ServerId server) { counters_.unknown_replicas.Add(-std::exchange(kept_[server], 0)); }
 
-Task<Result<bool>> InventoryJudge::JudgeAll(ServerId server, const ReplicaDifferences* differences) {
+Task<Result<bool>> InventoryJudge::JudgeAll(ServerId server, const ReplicaDifferences* differences, bool repeated) {
   counters_.judged_replicas.Add(differences->size());
   Inquiry inquiry{server};
   std::vector<Doubted> doubted;
@@ -41,7 +41,7 @@ Task<Result<bool>> InventoryJudge::JudgeAll(ServerId server, const ReplicaDiffer
     const auto batch = FirstBatchOf(left);
     left = left.subspan(batch.size());
     doubted.clear();
-    CO_TRY(co_await JudgeBatch(server, batch, &doubted));
+    CO_TRY(co_await JudgeBatch(&inquiry, batch, &doubted));
     CO_TRY(co_await CheckBatch(&inquiry, &doubted));
   }
   for (std::span left(differences->missing); !left.empty(); left = left.subspan(doubted.size())) {
@@ -50,11 +50,16 @@ Task<Result<bool>> InventoryJudge::JudgeAll(ServerId server, const ReplicaDiffer
       doubted.push_back({ChunkId(replica.chunk), InstanceId(replica.instance), Doubt::kMissing});
     CO_TRY(co_await CheckBatch(&inquiry, &doubted));
   }
+  if (!repeated) {
+    kept_[server] += inquiry.kept;
+    counters_.unknown_replicas.Add(inquiry.kept);
+  }
   co_return inquiry.settled;
 }
 
-Task<Status> InventoryJudge::JudgeBatch(ServerId server, std::span<const pb::ReplicaReport* const> batch,
+Task<Status> InventoryJudge::JudgeBatch(Inquiry* inquiry, std::span<const pb::ReplicaReport* const> batch,
                                         std::vector<Doubted>* doubted) {
+  const ServerId server = inquiry->server;
   std::vector<Verdict> verdicts(batch.size());
   auto op = [&](View& view) -> Status {
     for (const pb::ReplicaReport* replica : batch) {
@@ -74,8 +79,7 @@ Task<Status> InventoryJudge::JudgeBatch(ServerId server, std::span<const pb::Rep
     const ChunkId chunk(replica.chunk());
     const InstanceId instance(replica.instance());
     if (verdicts[i] == Verdict::kKept) {
-      ++kept_[server];
-      counters_.unknown_replicas.Add(1);
+      ++inquiry->kept;
     } else if (verdicts[i] == Verdict::kAdopted) {
       reconciler_.RecoverSoon(chunk);
     } else if (verdicts[i] == Verdict::kAhead) {

@@ -37,8 +37,9 @@ class InventoryJudge : ChunkContext {
   // Call when an inventory of `server` begins. Takes the findings of its last one out of the gauge of unknown replicas.
   void Begin(ServerId server);
   // Handles all `differences`, in small batches between which it yields the thread. Returns false if it could not learn
-  // whether the server has some of the replicas.
-  Task<Result<bool>> JudgeAll(ServerId server, const ReplicaDifferences* differences);
+  // whether the server has some of the replicas. `repeated` says that this inventory has judged the same chunks before,
+  // so that the gauge of unknown replicas counts them already.
+  Task<Result<bool>> JudgeAll(ServerId server, const ReplicaDifferences* differences, bool repeated = false);
 
  private:
   // The result of checking a reported replica against its chunk's record. JudgeBatch acts on it after the transaction.
@@ -53,8 +54,9 @@ class InventoryJudge : ChunkContext {
     ServerId server;
     bool settled = true;
     bool silent = false;  // a request to the server timed out, so no more are sent
+    int64_t kept = 0;     // the number of unexpected replicas found
   };
-  Task<Status> JudgeBatch(ServerId server, std::span<const pb::ReplicaReport* const> batch,
+  Task<Status> JudgeBatch(Inquiry* inquiry, std::span<const pb::ReplicaReport* const> batch,
                           std::vector<Doubted>* doubted);
   Status Judge(View& view, ServerId server, const pb::ReplicaReport& replica, Verdict* verdict);
   static void NoteReturned(View& view, ServerId server, const pb::ReplicaReport& replica,

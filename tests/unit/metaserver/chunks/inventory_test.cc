@@ -195,6 +195,17 @@ TEST_F(RangeInventory, StaysOpenUntilTheServerSaysWhetherItHasAReplica) {
   EXPECT_TRUE(AwaitReports());
 }
 
+TEST_F(RangeInventory, ARepeatedPageCountsItsUnknownReplicasOnce) {
+  cluster.loop.Sync([&] {
+    first().replicas = {{kMadeUp, FakeReplica{.instance = 77}}};
+    first().fail[pb::VERIFY_CHUNK].assign(2, ErrorCode::kOverloaded);
+  });
+  for (auto& server : cluster.servers) SayReady(*server);
+  ASSERT_TRUE(IsRecoveredSoon());
+  ASSERT_TRUE(AwaitReports());
+  EXPECT_EQ(counters().unknown_replicas.value(), 1);
+}
+
 TEST_F(RangeInventory, ServersBeyondTheTurnsWaitAndKeepTheirLeases) {
   while (cluster.servers.size() < 8) AddServer();
   for (auto& server : cluster.servers) {
