@@ -1,11 +1,13 @@
 // Measures what it costs to verify LevelDB's checksums when the metadata is read.
 // Usage: verify_bench [--files N] [--rounds N] [--dir DIR]
+// It works in a new subdirectory of DIR, and removes that afterwards.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <leveldb/db.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <cstdlib>
 #include <cstring>
@@ -26,7 +28,7 @@ constexpr int kLookups = 20'000;
 
 struct Settings {
   uint64_t files = 1'000'000, rounds = 7;
-  std::string dir = "/tmp/shoal-verify-bench";
+  std::string dir = "/tmp";
 };
 
 Settings Parse(int argc, char** argv) {
@@ -114,8 +116,12 @@ void Measure(const Settings& settings, const MetaServerOptions& options, const c
 int Main(int argc, char** argv) {
   const Settings settings = Parse(argc, argv);
   MetaServerOptions options;
-  options.data_dir = settings.dir;
-  std::filesystem::remove_all(settings.dir);
+  options.data_dir = settings.dir + "/shoal-verify-bench-XXXXXX";
+  if (!mkdtemp(options.data_dir.data())) {
+    fmt::print(stderr, "can't make a directory in {}: {}. Choose another with --dir\n", settings.dir,
+               std::strerror(errno));
+    return 1;
+  }
   const MadeUpFiles files = MakeUpFiles(*Database::Open(options).value(), settings.files);
   fmt::print("{} files, {} rounds\n| names a second | not verified | verified | time, of not verified |\n",
              settings.files, settings.rounds);
@@ -125,7 +131,7 @@ int Main(int argc, char** argv) {
     Measure(settings, options, disk ? "look-ups, from the disk" : "look-ups, from memory", kLookups, disk,
             [&](leveldb::DB* db, const leveldb::ReadOptions& read, uint64_t round) { LookUp(db, read, files, round); });
   }
-  std::filesystem::remove_all(settings.dir);
+  std::filesystem::remove_all(options.data_dir);
   return 0;
 }
 
