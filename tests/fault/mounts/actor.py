@@ -42,6 +42,7 @@ class Flag(enum.IntEnum):
     REST = 2  # the actors on the faulty mount must pause before their next step
     RESTING = 3  # one of those actors has paused
     AIM = 4  # the fault is delayed until an actor on the faulty mount calls Actor.expose
+    RESTART = 5  # the fault has stopped the only metaserver
 
 
 class Round:

@@ -9,7 +9,7 @@ import tempfile
 import time
 from collections.abc import Callable
 
-from actor import MOUNTS, Actor, Harm, Round, Workload, make
+from actor import MOUNTS, Actor, Flag, Harm, Round, Workload, make
 from support.user_site import HOMES
 
 # ---- all actors race to claim each job, and only one may win ----
@@ -126,11 +126,21 @@ def save_and_read(actor: Actor) -> None:
         actor.repeat(step)
 
 
+COMMAND_PATIENCE, EXIT_UNREACHABLE = 5, 3  # seconds after which a command gives up on the metaserver; its exit status
+
+
+class GaveUpError(Exception):
+    """A command has waited in vain for a metaserver whose restart is slow. That is no fault of the command."""
+
+
 def walk(actor: Actor) -> None:
     tree = f"shoal:/{HOMES[actor.round.user]}/{actor.folder.name}/tree"
 
     def shoal(*words: object) -> str:
+        deadline = time.monotonic() + COMMAND_PATIENCE
         done = subprocess.run(["shoal", *map(str, words)], capture_output=True, text=True)
+        if done.returncode == EXIT_UNREACHABLE and actor.round.flags[Flag.RESTART] and time.monotonic() >= deadline:
+            raise GaveUpError
         assert done.returncode == 0, f"shoal {words[0]}: {done.stderr}"
         return done.stdout
 
@@ -138,7 +148,7 @@ def walk(actor: Actor) -> None:
         assert "state" in os.listdir(folder), f"{folder.name} lacks the saved file"
         check_state((folder / "state").read_bytes(), least)
 
-    def step(count: int) -> None:
+    def look(count: int) -> None:
         least, how = least_for(actor), actor.random.choice(("mount", "ls", "find", "clone", "cp"))
         if how == "mount":
             assert "state" in os.listdir(actor.folder / "tree"), "a listing lacks the saved file"
@@ -153,6 +163,10 @@ def walk(actor: Actor) -> None:
             shoal("cp", "-r", tree, copy)
             check_copy(copy / "tree", least)
             shutil.rmtree(copy)
+
+    def step(count: int) -> None:
+        with contextlib.suppress(GaveUpError):
+            look(count)
 
     actor.repeat((lambda _: save(actor, "tmp")) if actor.mount == actor.round.victim else step)
 

@@ -59,7 +59,8 @@ def evict(scene: Scene, round: Round) -> None:
         time.sleep(scene.chance.uniform(0, 0.5))
 
 
-def restart(scene: Scene, _: Round) -> None:
+def restart(scene: Scene, round: Round) -> None:
+    round.flags[Flag.RESTART] = 1
     scene.site.stop("metaserver", how=scene.chance.choice((signal.SIGTERM, signal.SIGKILL)))
     scene.site.start("metaserver", seconds=60)
 
