@@ -34,12 +34,11 @@ std::string PrimaryOf(const pb::StandbyStatusResponse& status) {
   return found == status.members().end() || !status.serves() ? "" : found->member().name();
 }
 
-}  // namespace
-
-std::string WhyItWouldStop(const pb::StandbyStatusResponse& status, const std::set<std::string>& names) {
+// Returns why the file system would stop without the members for which `fails` is true, or "" if it would not.
+std::string WhyItStopsWithout(const pb::StandbyStatusResponse& status, const auto& fails) {
   int complete = 0, lost = 0, votes = 0;
   for (const Member& one : status.members()) {
-    const bool stays = !names.contains(one.member().name());
+    const bool stays = !fails(one);
     if (one.state() == Member::PRIMARY || one.state() == Member::IN_SYNC) ++(stays ? complete : lost);
     votes += stays && Votes(one) ? 1 : 0;
   }
@@ -49,9 +48,17 @@ std::string WhyItWouldStop(const pb::StandbyStatusResponse& status, const std::s
   return 2 * votes > status.members_size() ? "" : "etcd would have no majority";
 }
 
+}  // namespace
+
+std::string WhyItWouldStop(const pb::StandbyStatusResponse& status, const std::set<std::string>& names) {
+  return WhyItStopsWithout(status, [&](const Member& one) { return names.contains(one.member().name()); });
+}
+
 std::string WhyOneFailureStops(const pb::StandbyStatusResponse& status) {
   for (const Member& one : status.members()) {
-    if (std::string why = WhyItWouldStop(status, {one.member().name()}); !why.empty()) return why;
+    // Several members can have the same name, such as "localhost", and still fail separately.
+    const auto is_it = [&](const Member& other) { return &other == &one; };
+    if (std::string why = WhyItStopsWithout(status, is_it); !why.empty()) return why;
   }
   return {};
 }

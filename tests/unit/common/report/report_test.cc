@@ -5,8 +5,10 @@
 
 #include "common/base/clock.h"
 #include "common/proto/events.pb.h"
+#include "common/proto/standby.pb.h"
 #include "common/report/event.h"
 #include "common/report/json.h"
+#include "common/report/standbys.h"
 #include "common/report/status.h"
 #include "common/report/values.h"
 
@@ -14,6 +16,18 @@ namespace shoal {
 namespace {
 
 using Json = nlohmann::ordered_json;
+
+TEST(StandbyReportTest, MetaserversWithTheSameNameFailSeparately) {
+  pb::StandbyStatusResponse status;
+  for (const auto state : {pb::MemberStatus::PRIMARY, pb::MemberStatus::IN_SYNC, pb::MemberStatus::IN_SYNC}) {
+    pb::MemberStatus* member = status.add_members();
+    member->mutable_member()->set_name("localhost");
+    member->set_state(state);
+  }
+  EXPECT_EQ(WhyOneFailureStops(status), "");
+  status.mutable_members(2)->set_state(pb::MemberStatus::AWAY);
+  EXPECT_EQ(WhyOneFailureStops(status), "etcd would have no majority");
+}
 
 TEST(JsonTextTest, IdsAreThereAsText) {
   const uint64_t inode = (uint64_t{33} << 48) + 1;  // above 2^53, so a JSON parser that uses doubles would round it
