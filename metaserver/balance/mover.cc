@@ -209,12 +209,15 @@ Task<Status> Mover::Carry(Job* job) {
   if (job->for_backup) NoteBackupWeakened(*job);
   if (job->obsolete) co_return Status();
   if (IsCoded(job->record)) co_return co_await CarryPart(job);
-  // Nothing was written: there is nothing to copy, and a recovery finds it another place than a draining server. Or a
-  // recovery was interrupted by a restart: it has to come to its end first, and the next plan moves the chunk.
-  if (!job->record.written() || job->record.pending_version()) {
-    job->obsolete = job->record.pending_version() != 0;  // not counted as moved
+  // A recovery that a restart has interrupted must end first. The next plan then moves the chunk.
+  if (job->record.pending_version()) {
+    job->obsolete = true;  // not counted as moved
     RecoveryRequest request{.chunk = job->chunk, .version = job->record.version(), .for_write = false};
     co_return co_await recovery_.Recover(request);
+  }
+  if (!job->record.written()) {
+    CO_TRY_ASSIGN(const bool moved, co_await PlaceUnwritten(job));
+    if (moved) co_return Status();
   }
   job->max_bytes_per_second = scheduler_.rate();
   job->background = true;
@@ -227,6 +230,23 @@ Task<Status> Mover::Carry(Job* job) {
   if (done) co_return done;
   Status discarded = co_await copier_.DiscardCopy(job);
   co_return discarded ? done : discarded;
+}
+
+// Has a recovery choose another server for a chunk that no commit has marked as written. That works only if no replica
+// has data, which a client may have sent without committing it. Returns false if the replica must still be copied.
+Task<Result<bool>> Mover::PlaceUnwritten(Job* job) {
+  RecoveryRequest request{
+      .chunk = job->chunk, .version = job->record.version(), .surplus = job->leaves, .for_write = false};
+  CO_TRY(co_await recovery_.Recover(request));
+  bool moved = false;
+  auto check = [&](View& view) -> Status {
+    TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(job->chunk));
+    moved = !record || !FindReplica(*record, job->leaves);
+    if (!moved) job->record = *record;
+    return {};
+  };
+  CO_TRY(co_await driver_.Execute(check));
+  co_return moved;
 }
 
 Task<Status> Mover::CarryPart(Job* job) {

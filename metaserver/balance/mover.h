@@ -72,6 +72,7 @@ class Mover : ChunkContext {
   Status CheckCanLeave(const Job& job, const pb::ChunkRecord& record);
   Status FindRoom(View& view, Job* job, const pb::ChunkRecord& record);
   Task<Status> Carry(Job* job);
+  Task<Result<bool>> PlaceUnwritten(Job* job);
   Task<Status> CarryPart(Job* job);
   void NoteMoved(const Job& job);
   void NoteBackupWeakened(const Job& job);

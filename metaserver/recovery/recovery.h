@@ -205,7 +205,8 @@ class Recovery : ChunkContext {
   Status Commit(View& view, const RecoveryRequest& request, const Plan& plan);
   bool HasSilentWriter(const pb::ChunkRecord& record) const;
   bool ForgetLapsed(pb::ChunkRecord* record);
-  Status PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas);
+  Status PlaceAnew(View& view, const Plan& plan, uint32_t copies, InstanceId leaves,
+                   std::vector<pb::ReplicaRecord>* replicas);
 
   Converter& converter_;
   // Limits how many batched recoveries continue per iteration of the event loop, since thousands may finish a step

@@ -26,27 +26,30 @@ Status NoteCaughtUp(View& view, ChunkId chunk, const pb::ReplicaRecord& replica,
 
 }  // namespace
 
-// Chooses replicas for a chunk of which no server has any data. Reuses the servers in `replicas`, those being drained
-// only as a last resort, and adds others, up to `copies`. All get new instance numbers, so that a file left by a
-// refused write is not mistaken for one of them.
-Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, std::vector<pb::ReplicaRecord>* replicas) {
-  std::vector<ServerId> servers, draining;
+// Chooses replicas for a chunk of which no server has any data. Reuses the servers in `replicas`, and adds others, up
+// to `copies`. A server that is being drained, or that has the replica `leaves`, is only the last resort. All get new
+// instance numbers, so that a file left by a refused write is not mistaken for one of them.
+Status Recovery::PlaceAnew(View& view, const Plan& plan, uint32_t copies, InstanceId leaves,
+                           std::vector<pb::ReplicaRecord>* replicas) {
+  std::vector<ServerId> servers, leaving;
   for (const auto& r : *replicas) {
     const ServerEntry* entry = servers_.registry().Find(ServerId(r.server()));
-    (entry && entry->marks.draining ? draining : servers).push_back(ServerId(r.server()));
+    const bool avoided = (entry && entry->marks.draining) || r.instance() == leaves.value;
+    (avoided ? leaving : servers).push_back(ServerId(r.server()));
   }
   // More servers than copies wanted: choose all of them afresh.
   if (servers.size() > std::max(1u, copies)) servers.clear();
   size_t missing = copies > servers.size() ? copies - servers.size() : 0;
   // Skip servers that have just reported a failed or full disk to this recovery; the registry may not know that yet.
   auto is_fit = [&](const ServerEntry& entry) {
+    if (std::ranges::count(leaving, entry.id) > 0) return false;
     return std::ranges::none_of(plan.members, [&](const Member& m) {
       return m.replica.server() == entry.id.value && (m.frozen.failed() || m.frozen.full());
     });
   };
   auto more = servers_.Place(servers, missing, view.file_system().policies.Of(plan.record.policy()).hot(), is_fit);
   servers.insert(servers.end(), more.begin(), more.end());
-  for (; servers.size() < copies && !draining.empty(); draining.pop_back()) servers.push_back(draining.back());
+  for (; servers.size() < copies && !leaving.empty(); leaving.pop_back()) servers.push_back(leaving.back());
   if (servers.empty()) return Fail(WhyNoRoom(servers_, 0, servers_.MinCopies(copies)));
   replicas->clear();
   for (ServerId server : servers) {
@@ -177,7 +180,7 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
   uint32_t copies = record->copies();
   const bool empty = std::ranges::none_of(plan.members, &Member::raised);
   if (empty) {
-    TRY(PlaceAnew(view, plan, copies, &replicas));
+    TRY(PlaceAnew(view, plan, copies, request.surplus, &replicas));
   } else {
     KeepLagging(plan, &replicas);
   }

@@ -406,5 +406,18 @@ TEST_F(BalancerTest, PutsChunksThatWereOnOneRackOnTwo) {
   EXPECT_EQ(Replicas(*cluster.servers[2]), 10u);
 }
 
+TEST_F(BalancerTest, DrainsAChunkWhoseWritesWereNeverCommitted) {
+  for (int i = 0; i < 3; ++i) AddServer();
+  AddFiles(1);
+  const auto extent = client->Grant(client->Create("uncommitted"));
+  ASSERT_TRUE(extent);
+  cluster.Materialize(*extent);
+  files.push_back(extent->chunk());
+  const FakeServer& leaving = cluster.server(extent->replicas(0).server());
+  Drain(leaving);
+  Until([&](const auto& status) { return StateOf(status, leaving) == "drained"; });
+  EXPECT_TRUE(cluster.Eventually([&] { return leaving.replicas.empty(); }));
+}
+
 }  // namespace
 }  // namespace shoal::meta
