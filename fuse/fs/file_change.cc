@@ -72,6 +72,8 @@ Task<void> FileChange::Run(Step step) {
     case Step::kSpareBypasses: break;  // FileChange::WriteBack does this step
     case Step::kRaise:
       if (change_.outcome) fs_.sizes().BeginStore(file_, change_.outcome->extent.end);
+      // After an append, don't wait: the writer may hold the lock of a page that the notification needs.
+      if (change_.kind == Change::Kind::kCopy) static_cast<void>(co_await fs_.sizes().AwaitStores(file_));
       break;
   }
 }

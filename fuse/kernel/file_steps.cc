@@ -43,6 +43,13 @@ bool ZeroesBehindOldSize(const Change& change) {
   return change.kind == Kind::kCached || (IsFallocate(change) && change.outcome && !change.keeps_size);
 }
 
+// Returns whether `change` is a copy that has reached the end of the file, and the kernel will keep the old size. A
+// sendfile or another copy from this file would then stop early.
+bool LeavesOldSize(const Change& change, KernelTraits kernel) {
+  return kernel.copy_keeps_size && change.kind == Kind::kCopy && change.outcome && change.outcome->last &&
+         change.outcome->extent.length() > 0;
+}
+
 }  // namespace
 
 Steps Before(const KernelFile& file, const Change& change, KernelTraits kernel) {
@@ -68,9 +75,11 @@ Steps After(const KernelFile& file, const Change& change, KernelTraits kernel) {
   steps.AddIf(misplaced && change.kind == Kind::kCached, Step::kDropMisplaced);
   // If the file may be mapped, invalidate before replying. Otherwise the kernel would do it after the reply, and write
   // the old bytes of dirty pages back over the change.
-  const bool has_old_pages = misplaced || file.MayBeMapped() || LeavesOldPages(file, change, kernel);
+  // Also invalidate before raising the size, which would expose the zeros in the old last page.
+  const bool unraised = LeavesOldSize(change, kernel);
+  const bool has_old_pages = misplaced || unraised || file.MayBeMapped() || LeavesOldPages(file, change, kernel);
   steps.AddIf(BypassesPages(change) && MeetsPages(file, change) && has_old_pages, Step::kDrop);
-  steps.AddIf(misplaced && change.outcome->extent.begin > change.offset, Step::kRaise);
+  steps.AddIf(unraised || (misplaced && change.outcome->extent.begin > change.offset), Step::kRaise);
   return steps;
 }
 

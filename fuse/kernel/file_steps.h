@@ -65,7 +65,7 @@ enum class Step {
   // have older bytes there.
   kSpareBypasses,
   // Raise the file size cached in the kernel after an append landed beyond it, so that the kernel knows the offset of
-  // the next append.
+  // the next append. Older kernels need the same after a copy_file_range.
   kRaise,
 };
 // The order in which steps run.

@@ -11,6 +11,9 @@ constexpr uint32_t kEpochMinor = 44;             // Linux 6.16
 // does so only before the write, so a reader can bring the old bytes back. Linux 7.2 fixes that, but can't be
 // recognized, because it reports the same protocol version as 6.18.
 constexpr uint32_t kDropsOverwrittenMinor = 46;
+// The first FUSE minor version (Linux 5.17) at which the kernel is sure to raise a file's size after copy_file_range.
+// Linux 5.10 does so only with the writeback cache (__fuse_copy_file_range, fs/fuse/file.c).
+constexpr uint32_t kCopyRaisesSizeMinor = 36;
 
 }  // namespace
 
@@ -18,7 +21,8 @@ KernelTraits TraitsOf(uint32_t minor, uint64_t flags) {
   const bool expires = (flags & kHasExpireOnly) != 0 && !LEFT_OUT("mount:expiry");
   return {.expires_names = expires,
           .has_epoch = expires && minor >= kEpochMinor,
-          .keeps_overwritten = minor < kDropsOverwrittenMinor};
+          .keeps_overwritten = minor < kDropsOverwrittenMinor,
+          .copy_keeps_size = minor < kCopyRaisesSizeMinor};
 }
 
 }  // namespace shoal::fuse

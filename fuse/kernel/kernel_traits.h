@@ -12,6 +12,7 @@ struct KernelTraits {
   // process that takes a mount over must assume that longer timeout.
   bool has_epoch = false;
   bool keeps_overwritten = false;  // direct I/O can leave outdated pages in the cache
+  bool copy_keeps_size = false;    // copy_file_range does not raise the size that the kernel has for its target
 };
 
 // Returns the traits, given the minor protocol version and the flags in the kernel's INIT request. The kernel's release

@@ -162,6 +162,16 @@ void ReadWhileOthersAppend(const std::string& reads, const std::vector<std::stri
   for (size_t i = 0; i < appends.size(); ++i) EXPECT_EQ(next[static_cast<char>('a' + i)], count);
 }
 
+TEST_F(FileEnds, WhatWasCopiedCanBeCopiedOnWithoutAStat) {
+  const File first(a("first"), O_RDWR | O_CREAT), second(a("second"), O_RDWR | O_CREAT);
+  const File third(a("third"), O_WRONLY | O_CREAT);
+  first.Write("1234567890");
+  off_t in_first = 0, in_second = 0;
+  ASSERT_EQ(copy_file_range(first.fd(), &in_first, second.fd(), nullptr, 100, 0), 10) << strerror(errno);
+  EXPECT_EQ(copy_file_range(second.fd(), &in_second, third.fd(), nullptr, 100, 0), 10) << strerror(errno);
+  EXPECT_EQ(ReadFile(b("third")), "1234567890");
+}
+
 TEST_F(FileEnds, AReaderSeesWhatItsOwnMountAppends) { ReadWhileOthersAppend(a("own"), {a("own"), a("own")}, 4000); }
 
 TEST_F(FileEnds, AReaderSeesWhatBothMountsAppend) { ReadWhileOthersAppend(a("both"), {a("both"), b("both")}, 1000); }

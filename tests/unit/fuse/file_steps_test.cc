@@ -10,6 +10,7 @@ namespace {
 using Kind = Change::Kind;
 using enum Step;
 
+constexpr KernelTraits kLinux5{.keeps_overwritten = true, .copy_keeps_size = true};
 constexpr KernelTraits kLinux6{.keeps_overwritten = true}, kLinux7{};
 
 Extent Pages(uint64_t first, uint64_t end) { return {first * PageSize(), end * PageSize()}; }
@@ -67,6 +68,9 @@ TEST(FileSteps, FollowFromKindStateAndKernel) {
       {"hole", cached, At(Kind::kZero, 3), kLinux6, {}, {}},
       {"mapped hole", mapped, At(Kind::kZero, 3), kLinux7, {}, {kDrop}},
       {"mapped copy", mapped, At(Kind::kCopy, 3), kLinux7, {}, {kDrop}},
+      {"copy to the end, old kernel", cached, At(Kind::kCopy, 9, true), kLinux5, {}, {kDrop, kRaise}},
+      {"copy to the end, new kernel", cached, At(Kind::kCopy, 9, true), kLinux6, {}, {}},
+      {"copy into the middle", cached, At(Kind::kCopy, 3), kLinux5, {}, {}},
       {"mapped allocation", mapped, At(Kind::kAllocate, 3), kLinux6, {}, {}},
       {"write zeroes", zeroed, At(Kind::kCached, 12, true), kLinux7, {}, {kDropZeroed}},
       {"allocation zeroes", zeroed, At(Kind::kAllocate, 12, true), kLinux7, {}, {kDropZeroed}},

@@ -15,6 +15,11 @@ TEST(KernelTraits, NamesAreTakenBackByWhatTheKernelOffers) {
   EXPECT_TRUE(TraitsOf(44, kOffersExpiry).has_epoch);
 }
 
+TEST(KernelTraits, TheMountRaisesTheSizeAfterACopyWhereTheKernelMayNot) {
+  EXPECT_TRUE(TraitsOf(32, 0).copy_keeps_size);
+  EXPECT_FALSE(TraitsOf(37, 0).copy_keeps_size);
+}
+
 TEST(KernelTraits, TheMountDropsOverwrittenPagesWhereTheKernelMayKeepThem) {
   EXPECT_TRUE(TraitsOf(45, kOffersExpiry).keeps_overwritten);
   EXPECT_FALSE(TraitsOf(46, kOffersExpiry).keeps_overwritten);
