@@ -158,7 +158,7 @@ Chunkservers::Domains Chunkservers::OpenDomains() const {
   return domains_.Get(registry_, now, {}, [&] {
     std::set<std::string_view> racks, hosts;
     for (const auto& [id, entry] : registry_.all()) {
-      if (PresenceOf(id.value, now) != Presence::kLive || entry.marks.draining) continue;
+      if (PresenceOf(id.value, now) != Presence::kLive || entry.IsEmptied()) continue;
       racks.insert(entry.rack);
       hosts.insert(entry.Domain());
     }

@@ -111,8 +111,8 @@ class Chunkservers {
   }
   // Returns each server's rack, machine and class, for placing erasure-coded parts. May be cached for up to a second.
   PartSites Sites() const;
-  // The numbers of racks and of hosts that have a live server which is not being drained. OpenDomains may cache them
-  // for up to a second.
+  // The numbers of racks and of hosts that have a live server which is not being drained, as a whole or disk by disk.
+  // OpenDomains may cache them for up to a second.
   struct Domains {
     size_t racks = 0, hosts = 0;
   };

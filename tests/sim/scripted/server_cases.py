@@ -175,6 +175,15 @@ def test_why_has_a_reason_for_chunks_that_no_queue_has_room_for() -> None:
     assert any("other chunks of chunkserver-1 go first" in answer for answer in answers), answers
 
 
+def test_a_rack_whose_disks_are_drained_makes_no_chunk_misplaced() -> None:
+    stage = Stage(3, replicas=2)
+    for server, rack in zip(stage.chunkservers, "aab", strict=True):
+        stage.must("rack", server, rack)
+    stage.write()
+    stage.must("drain", f"chunkserver-3:{stage.disks['chunkserver-3'].path}", "--wait")
+    stage.must("fsck")
+
+
 def test_why_has_a_reason_for_each_chunk_of_a_slow_drain() -> None:
     stage, paths = Stage(4), [f"/{number}" for number in range(40)]
     for path in paths:
