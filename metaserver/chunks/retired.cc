@@ -14,6 +14,10 @@ namespace {
 
 constexpr int kMaxRetired = 32;  // the most removed, undeleted replicas that a chunk's record lists
 
+bool IsOutOfReach(const Chunkservers& servers, const ServerEntry& server) {
+  return !servers.IsLive(server.id.value) || server.HasFailedDisk();
+}
+
 void ClearRetiredDigests(pb::ChunkRecord* record) {
   for (pb::ReplicaRecord& retired : *record->mutable_retired()) retired.clear_digest();
 }
@@ -69,6 +73,14 @@ void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record) {
   if (record.digest()) view.MutableChunk(chunk)->clear_digest();
 }
 
+const ServerEntry* FindAbsentRetired(const Chunkservers& servers, const pb::ChunkRecord& record) {
+  for (const pb::ReplicaRecord& retired : record.retired()) {
+    const ServerEntry* server = servers.registry().Find(ServerId(retired.server()));
+    if (server && !retired.part() && IsOutOfReach(servers, *server)) return server;
+  }
+  return nullptr;
+}
+
 Status CheckNoDonorIsAbsent(const Chunkservers& servers, ChunkId chunk, const pb::ChunkRecord& record) {
   if (record.lost_blocks().empty()) return {};
   auto wait_for = [chunk](const ServerEntry& server) {
@@ -84,8 +96,7 @@ Status CheckNoDonorIsAbsent(const Chunkservers& servers, ChunkId chunk, const pb
   }
   for (const pb::ReplicaRecord& retired : record.retired()) {
     const ServerEntry* server = servers.registry().Find(ServerId(retired.server()));
-    if (!server) continue;
-    if (retired.absent() || !servers.IsLive(retired.server()) || server->HasFailedDisk()) return wait_for(*server);
+    if (server && (retired.absent() || IsOutOfReach(servers, *server))) return wait_for(*server);
   }
   return {};
 }

@@ -34,6 +34,10 @@ uint64_t KeptDigest(const Life& life, const pb::ChunkRecord& record);
 // Marks the chunk's retired replicas as outdated. Every operation that allows a write to the chunk must call this.
 void OutdateRetired(View& view, ChunkId chunk, const pb::ChunkRecord& record);
 
+// Returns a server that has a retired replica of the chunk, and is down or has a failed disk. Returns null if there is
+// none.
+const ServerEntry* FindAbsentRetired(const Chunkservers& servers, const pb::ChunkRecord& record);
+
 // Fails with kUnavailable if the chunk has lost blocks that an unreachable or outdated replica may still supply. Check
 // this before a copy-on-write or a conversion from erasure coding to replicas, since that replica could not repair the
 // result.

@@ -28,7 +28,8 @@ struct RecoveryRequest {
   bool absent = false;        // `bad` is only missing or outdated, and may be good if its disk returns
   uint32_t extra_server = 0;  // the server of `extra`, a newly made replica to add to the chunk
   InstanceId extra;
-  // A good replica to remove, provided that the chunk still has the wanted number of replicas afterwards.
+  // A good replica to remove, provided that the chunk still has the wanted number of replicas afterwards. If the
+  // chunk has no data and gets new, empty replicas, they avoid this replica's server.
   InstanceId surplus;
   bool for_write = true;  // fail unless enough servers for a write (min-copies) may be alive
   bool no_space = false;  // exclude the replicas on full disks, provided that min-copies others remain

@@ -201,7 +201,8 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
   // replace them, so lower `must_stay` by the number of other servers that could take a new copy.
   if (std::ranges::any_of(facts, &MemberFacts::partitioned))
     must_stay -= static_cast<uint32_t>(PlaceNeeded(servers_, HoldersOf(plan->record), must_stay - 1).size());
-  RollCall call = CallRoll(facts, plan->record.written(), must_stay, plan->accept_old);
+  const ServerEntry* absent = FindAbsentRetired(servers_, plan->record);
+  RollCall call = CallRoll(facts, plan->record.written(), must_stay, plan->accept_old, absent != nullptr);
   auto wait = [&](std::string_view why) {
     const Member& awaited = plan->members[call.awaited];
     return Fail(
@@ -226,6 +227,12 @@ Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
     case Verdict::kAwaitSynced: return wait("the live replicas are from older copies of their data directories");
     case Verdict::kAwaitCurrent: return wait("the live replicas have missed a recovery");
     case Verdict::kAwaitWitness: return wait("blocks of the live replicas are either torn or damaged");
+    case Verdict::kAwaitRetired:
+      return Fail(
+          ErrorCode::kUnavailable,
+          fmt::format(
+              "chunk {:016x}: blocks of its only replica are either torn or damaged; waiting for the former copy on chunkserver {}",
+              chunk.value, servers_.NameOf(absent->id.value)));
     case Verdict::kRaise:
     case Verdict::kPlaceAnew: break;
   }

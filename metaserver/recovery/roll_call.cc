@@ -9,8 +9,12 @@ namespace {
 // Holds the inputs and the result of one call of CallRoll, which chooses the replicas that a recovery keeps.
 class Roll {
  public:
-  Roll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old)
-      : members_(members), written_(written), min_copies_(min_copies), accept_old_(accept_old) {}
+  Roll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old, bool retired_absent)
+      : members_(members),
+        written_(written),
+        min_copies_(min_copies),
+        accept_old_(accept_old),
+        retired_absent_(retired_absent) {}
 
   RollCall Call() {
     const bool spare_starved = Count([this](const MemberFacts& m) { return IsSound(m); }) >= min_copies_;
@@ -31,8 +35,7 @@ class Roll {
       if (Stays(i) && members_[i].failed && i != source) call_.roles[i] = Role::kFailed;
     }
     if (source) LeaveOutPartitioned(*source);
-    call_.await_others = call_.verdict == Verdict::kRaise && AwaitWitness(members_[*source]);
-    if (call_.await_others && members_[*source].torn) call_.verdict = Verdict::kAwaitWitness;
+    if (call_.verdict == Verdict::kRaise) JudgeBadBlocks(members_[*source]);
     call_.refuse_torn = call_.verdict == Verdict::kRaise && written_ && !accept_old_ && !call_.await_others &&
                         !members_[*source].rebooted && Count(IsPresent) == 1 && Count(HasPerished) > 0;
     return call_;
@@ -183,6 +186,14 @@ class Roll {
     return Count(IsPresent) == 1 || !source.rebooted;
   }
 
+  // Makes the recovery wait, if need be, before it accepts blocks of `source` that fail their checksums. Even an
+  // outdated retired replica may have such a block intact.
+  void JudgeBadBlocks(const MemberFacts& source) {
+    const bool for_member = AwaitWitness(source);
+    call_.await_others = for_member || (retired_absent_ && written_ && !accept_old_ && Count(IsPresent) == 1);
+    if (call_.await_others && source.torn) call_.verdict = for_member ? Verdict::kAwaitWitness : Verdict::kAwaitRetired;
+  }
+
   // Excludes replicas that can't connect to one that stays, since no write could pass through both. Does nothing if
   // fewer than min_copies_ would remain.
   void LeaveOutPartitioned(size_t source) {
@@ -200,6 +211,7 @@ class Roll {
   const bool written_;
   const uint32_t min_copies_;
   const bool accept_old_;
+  const bool retired_absent_;
   RollCall call_;
 };
 
@@ -215,12 +227,13 @@ bool HasLostWrites(const MemberFacts& m, std::span<const MemberFacts> members) {
 
 }  // namespace
 
-RollCall CallRoll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old) {
+RollCall CallRoll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old,
+                  bool retired_absent) {
   std::vector<MemberFacts> judged(members.begin(), members.end());
   for (MemberFacts& m : judged) {
     if (HasLostWrites(m, members)) m.in_doubt = m.rebooted = true;
   }
-  return Roll(judged, written, min_copies, accept_old).Call();
+  return Roll(judged, written, min_copies, accept_old, retired_absent).Call();
 }
 
 }  // namespace shoal::meta

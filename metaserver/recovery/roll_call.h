@@ -74,6 +74,7 @@ struct RollCall {
     // Blocks of the source replica fail their checksums. Wait for replica `awaited`, to tell by comparison whether they
     // are half-written or corrupt.
     kAwaitWitness,
+    kAwaitRetired,  // like kAwaitWitness, but wait for a retired replica, which is none of the members
   };
   enum class Role { kStays, kDead, kBad, kMissing, kFailed, kStarved, kImpaired, kPartitioned };
 
@@ -108,6 +109,8 @@ struct RollCall {
 //
 // `written`: the chunk's first write was committed.
 // `accept_old`: the operator gives up missing or unreadable replicas, except on servers that have a failed disk.
-RollCall CallRoll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old = false);
+// `retired_absent`: a retired replica can't be reached now. It may have blocks that are damaged on the source.
+RollCall CallRoll(std::span<const MemberFacts> members, bool written, uint32_t min_copies, bool accept_old = false,
+                  bool retired_absent = false);
 
 }  // namespace shoal::meta

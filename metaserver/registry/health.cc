@@ -41,6 +41,7 @@ void ClusterHealth::AddServer(const Chunkservers& servers, const ServerEntry& en
                               .presence = servers.PresenceOf(entry.id.value, now),
                               .in_maintenance = servers.InMaintenance(entry),
                               .draining = entry.marks.draining,
+                              .failed_disk = entry.HasFailedDisk(),
                               .suspects = entry.suspects() > 0,
                               .dependable = servers.IsDependable(entry.id.value)};
 }
@@ -148,6 +149,14 @@ uint32_t ClusterHealth::CountRecallable(const pb::ChunkRecord& record) const {
   }));
 }
 
+// Returns whether a retired replica can't be reached. The recovery of a chunk's only replica may wait for it.
+bool ClusterHealth::HasAbsentRetired(const pb::ChunkRecord& record) const {
+  return std::ranges::any_of(record.retired(), [this](const pb::ReplicaRecord& retired) {
+    const Place* place = PlaceOf(retired);
+    return !retired.part() && place && (place->presence != Presence::kLive || place->failed_disk);
+  });
+}
+
 pb::Safety ClusterHealth::JudgeParts(const pb::ChunkRecord& record, const Redundancy& redundancy) const {
   const Crowding most = CrowdingOf(record);
   const int spare = redundancy.tolerance();
@@ -178,8 +187,8 @@ pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) co
   if (live == 0)
     return redundancy.remaining() + CountRecallable(record) >= redundancy.needed() ? pb::UNAVAILABLE : pb::LOST;
   if (IsCoded(record)) return JudgeParts(record, redundancy);
-  const bool some_absent =
-      redundancy.remaining() > redundancy.present() || redundancy.expected() < redundancy.present();
+  const bool some_absent = redundancy.remaining() > redundancy.present() ||
+                           redundancy.expected() < redundancy.present() || (live == 1 && HasAbsentRetired(record));
   if (some_absent && MayAllBeOld(record)) return pb::UNAVAILABLE;
   Spread spread = SpreadOf(record);
   if (live < redundancy.wanted())

@@ -73,7 +73,7 @@ class ClusterHealth {
   struct Place {
     std::string rack, host;
     Presence presence = Presence::kLive;
-    bool in_maintenance = false, draining = false;
+    bool in_maintenance = false, draining = false, failed_disk = false;
     bool suspects = false;   // the server reports that some of its replicas may be old copies
     bool dependable = true;  // the server is live and fully healthy (Chunkservers::IsDependable)
   };
@@ -82,6 +82,7 @@ class ClusterHealth {
   const Place* PlaceOf(const pb::ReplicaRecord& replica) const;  // returns null if the replica's server was removed
   ReplicaFacts FactsOf(const pb::ReplicaRecord& replica) const;
   uint32_t CountRecallable(const pb::ChunkRecord& record) const;
+  bool HasAbsentRetired(const pb::ChunkRecord& record) const;
   pb::Safety JudgeParts(const pb::ChunkRecord& record, const Redundancy& redundancy) const;
   pb::Safety JudgeDamagedParts(ChunkId chunk, const Redundancy& redundancy) const;
 

@@ -63,6 +63,43 @@ def test_copies_that_return_heal_a_lost_page_of_checksums() -> None:
     await_that("the page is mended", stage.is_readable)
 
 
+def _damage_the_only_copy_in_a_power_cut() -> tuple[Stage, str]:
+    """Retires one of two replicas, and writes to the other, which then has a bad block after a power cut.
+
+    Returns the cluster and the server of the retired replica, which is still down.
+    """
+    stage = Stage(2, replicas=2, min_copies="1")
+    stage.write()
+    former, last = stage.chunkservers
+    stage.stop(former)
+    stage.overwrite(10)
+    assert stage.holders() == [last]
+    stage.machines[last].cut_power()
+    stage.machines[last].boot()
+    stage.flip(last, block=3)
+    stage.start(last)
+    assert not stage.is_readable()
+    assert not stage.operate("health", "OLD_COPY_WAITS")
+    assert "unavailable" in stage.shoal("fsck").stdout
+    return stage, former
+
+
+def test_damage_is_not_taken_for_a_torn_write_while_a_former_copy_is_away() -> None:
+    stage, former = _damage_the_only_copy_in_a_power_cut()
+    stage.start(former)
+    await_that("the block is mended", stage.is_readable)
+    await_that("all is well", stage.is_well)
+
+
+def test_a_torn_write_is_accepted_when_the_former_copy_is_given_up() -> None:
+    stage, former = _damage_the_only_copy_in_a_power_cut()
+    stage.must("remove", former, "--force")
+    torn = bytearray(stage.contents[FILE])
+    torn[3 * BLOCK] ^= 1
+    stage.contents[FILE] = bytes(torn)
+    await_that("the block is accepted", stage.is_readable)
+
+
 def test_a_replaced_copy_is_recalled_and_its_server_is_not_removed() -> None:
     stage = Stage(3, replicas=2)
     stage.write()

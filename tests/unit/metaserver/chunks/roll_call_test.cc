@@ -97,6 +97,7 @@ const char* Wrong(const Members& all, bool written, uint32_t min_copies) {
       return WrongRoles(all, written, min_copies, call);
     case Verdict::kAwaitWitness:
       return all[call.source].torn && !Has(all[call.awaited]) ? nullptr : "only a torn block waits for a witness";
+    case Verdict::kAwaitRetired: return "no retired replica is absent";
     case Verdict::kPlaceAnew:
       if (written || !call.doubtful) return "what was committed is never begun anew, and a doubt is told";
       if (Any(all, [](const MemberFacts& m) { return Has(m) && !m.starved; })) return "what is there is kept";
@@ -270,6 +271,18 @@ TEST(RollCall, AnOperatorGivesUpOnlyWhatNoServerOrDiskCanBringBack) {
   EXPECT_EQ(CallRoll(all, true, 2, true).verdict, Verdict::kAwaitSynced);
   all[1] = {.answer = Answer::kGone};
   EXPECT_EQ(CallRoll(all, true, 2, true).verdict, Verdict::kAwaitSynced);
+}
+
+TEST(RollCall, ABadBlockOfTheOnlyReplicaWaitsForARetiredOne) {
+  Members all{{.in_doubt = true, .rebooted = true}};
+  EXPECT_FALSE(CallRoll(all, true, 1).await_others);
+  EXPECT_TRUE(CallRoll(all, true, 1, false, true).await_others);
+  EXPECT_EQ(CallRoll(all, true, 1, false, true).verdict, Verdict::kRaise);
+  all[0].torn = true;
+  EXPECT_EQ(CallRoll(all, true, 1, false, true).verdict, Verdict::kAwaitRetired);
+  EXPECT_EQ(CallRoll(all, true, 1, true, true).verdict, Verdict::kRaise) << "the operator accepts old data";
+  all.push_back(all[0]);
+  EXPECT_EQ(CallRoll(all, true, 1, false, true).verdict, Verdict::kRaise) << "two replicas are witnesses enough";
 }
 
 TEST(RollCall, SuspectOnesDoNotOutvoteAnother) {
