@@ -13,6 +13,7 @@ Item = TypeVar("Item")
 # The limit on thread switches in one run: a fixed amount for the calls, plus an amount per server and simulated second.
 # More counts as the finding "busy retries". Healthy runs need under half of the limit.
 SWITCHES_A_HISTORY, SWITCHES_A_SECOND = 200_000, 300
+SECONDS_A_LOST_FILE = 90  # the checker reads an unreadable file up to twice, and each read may wait for 40 s
 
 
 @dataclasses.dataclass(frozen=True)
@@ -44,7 +45,9 @@ class Runner:
 
     def _scenario(self, plan: Plan) -> launch.Scenario:
         script, environment = launch.HERE / "run_history.py", self._environment | plan.shape.environment
-        return launch.Scenario(script, [str(self._programs)], plan.seed, self._simulator, environment, json.dumps(plan))
+        seconds = launch.Scenario.time_limit + SECONDS_A_LOST_FILE * plan.shape.crowd
+        words = [str(self._programs)]
+        return launch.Scenario(script, words, plan.seed, self._simulator, environment, json.dumps(plan), seconds)
 
     def run(self, plan: Plan, core: int | None, stop_at: float | None = None) -> Outcome:
         return _outcome_of(plan, launch.run(self._scenario(plan), core=core, stop_at=stop_at))
