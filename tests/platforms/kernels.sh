@@ -1,6 +1,7 @@
 #!/bin/bash
 # Runs tests of the mount under the kernels of Debian's releases: kernels.sh DIR [5.10|6.1|6.12...]
-# This runs more tests than `tools/test full` runs under those kernels. Run that first, to build them. DIR is ignored.
+# Run `tools/test full` first: it builds the tests, and has its own for 6.1 and 6.12, which this does not repeat.
+# DIR is ignored.
 set -euo pipefail
 . "$(dirname "$0")/system.sh"
 shift
@@ -8,11 +9,13 @@ shift
 cd "$root"
 [ -x build/bin/tests/mount_test ] || { echo "The tests are not built. Run tools/test full first." >&2; exit 1; }
 
-# Runs the tests that depend most on the kernel, with fewer steps because the emulator is slow.
+# Runs the tests that depend most on the kernel, whose version is $1, with fewer steps because the emulator is slow.
 tests() {
 	local failed=0
-	tests/platforms/mount_cases || failed=1
-	tests/fault/mounts/check_mounts.py --no-standbys || failed=1
+	if [ "$1" != 6.1 ] && [ "$1" != 6.12 ]; then
+		tests/platforms/mount_cases || failed=1
+		tests/fault/mounts/check_mounts.py --no-standbys || failed=1
+	fi
 	export SHOAL_STEPS=2000 SHOAL_APPENDS=300
 	GTEST_FILTER='-Dirs.*' build/bin/tests/mount_test --gtest_brief=1 --gtest_filter=Mount.BehavesAsPosixSays || failed=1
 	for name in alike turns; do
@@ -26,6 +29,6 @@ tests() {
 }
 
 for version in "$@"; do
-	tests/platforms/with_kernel "$version" bash -c "$(declare -f tests); tests"
+	tests/platforms/with_kernel "$version" bash -c "$(declare -f tests); tests $version"
 done
 echo "the mount works under the kernels $*"
