@@ -64,7 +64,7 @@ class MappedStores(unittest.TestCase):
             mapping.flush()
         self.check(mappings, b"ABC")
 
-    def test_the_bytes_between_many_stores_are_not_written(self) -> None:
+    def count_bytes_written_for_many_stores(self) -> float:
         a, _, _ = mappings = self.map_everywhere(b"." * 4000)
         before = self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total")
         a[::40] = b"A" * 100
@@ -72,7 +72,15 @@ class MappedStores(unittest.TestCase):
             os.pwrite(other.fileno(), b".", 1)  # makes the first mount write its dirty page back
             os.fsync(other.fileno())
         self.check(mappings, (b"A" + b"." * 39) * 100)
-        self.assertEqual(self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total") - before, 101)
+        for mapping in mappings:
+            mapping.close()
+        return self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total") - before
+
+    def test_the_bytes_between_many_stores_are_not_written(self) -> None:
+        # The kernel may write the dirty page back by itself, before the recall. The mount then takes the exclusive
+        # lease and rightly writes the whole page, so that attempt shows nothing.
+        attempts = (self.count_bytes_written_for_many_stores() for _ in range(3))
+        self.assertEqual(next((count for count in attempts if count != 4001), "always the whole page"), 101)
 
     def test_columns_of_an_array_that_are_synced_at_once(self) -> None:
         numbers = array.array("d", range(3 * 200_000))
