@@ -94,7 +94,8 @@ def test_a_few_lookups_list_nothing(cluster: Distant) -> None:
     with requests(cluster, mount) as made:
         for number in range(30):
             (folder / str(number)).stat()
-    assert made["READ_DIR"] == 0
+    # On a busy machine the mount may measure a round trip of 2 ms or more, and then rightly fetches the first page.
+    assert made["READ_DIR"] == 0, "[timing] the mount has listed the directory"
 
 
 def test_reading(cluster: Distant) -> None:
