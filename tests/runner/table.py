@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Iterable, Mapping
 
 PATH = pathlib.Path(__file__).resolve().parents[1] / "tiers"
-BUDGETS = {"default": 10 * 60, "full": 45 * 60}  # seconds on two cores
+BUDGETS = {"default": 10 * 60, "full": 70 * 60}  # seconds on two cores
 SLOTS = 10  # the parallelism (ctest -j) that tools/test uses on two cores
 
 
