@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(shoal VERSION 0.5.0 LANGUAGES CXX)  # the number of the release; tools/version adds the commit
+project(shoal VERSION 0.6.0 LANGUAGES CXX)  # the number of the release; tools/version adds the commit
 # In another project (FetchContent, add_subdirectory) it is the library shoal::shoal and nothing else: only what that needs is
 # looked for and built, and flags are the other project's.
 

@@ -5,7 +5,7 @@
   <groupId>shoal</groupId>
   <artifactId>shoal</artifactId>
   <!-- Maven takes it from no other file. tests/house compares it with that of CMakeLists.txt. -->
-  <version>0.5.0</version>
+  <version>0.6.0</version>
   <name>Shoal</name>
   <description>Files of a Shoal cluster for java.nio.file, Hadoop and Spark</description>
   <licenses>
