@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs tests of the mount under the kernels of Debian's releases: kernels.sh DIR [5.10|6.1|6.12...]
-# Run `tools/test full` first: it builds the tests, and has its own for 6.1 and 6.12, which this does not repeat.
+# Run `tools/test full` first: it builds the tests, and runs mount_cases on 6.1 and 6.12, which this does not repeat.
 # DIR is ignored.
 set -euo pipefail
 . "$(dirname "$0")/system.sh"
@@ -14,8 +14,8 @@ tests() {
 	local failed=0
 	if [ "$1" != 6.1 ] && [ "$1" != 6.12 ]; then
 		tests/platforms/mount_cases || failed=1
-		tests/fault/mounts/check_mounts.py --no-standbys || failed=1
 	fi
+	tests/fault/mounts/check_mounts.py --no-standbys || failed=1
 	export SHOAL_STEPS=2000 SHOAL_APPENDS=300
 	GTEST_FILTER='-Dirs.*' build/bin/tests/mount_test --gtest_brief=1 --gtest_filter=Mount.BehavesAsPosixSays || failed=1
 	for name in alike turns; do
