@@ -61,6 +61,8 @@ struct Attr {
   uint64_t foreign_change = 0;  // a file's `change` after the last one that this client did not make; 0: not known
   bool no_xattrs = false;       // it has no extended attribute
   bool is_area = false;         // it has trash, a quota or snapshots of its own, or has had
+  // Another client may have it open for writing, so only the metaserver can let a program start from it.
+  bool written_elsewhere = false;
   // They may be cached: whoever changes them asks this client to forget them first.
   bool leased = false;
   std::shared_ptr<const XattrList> xattrs = nullptr;  // unless no_xattrs; null: not known. See xattrs.h
