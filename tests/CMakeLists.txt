@@ -75,6 +75,11 @@ function(shoal_test name)
   target_link_libraries(${program} PRIVATE ${T_LIBS})
   shoal_add_test(${name} TIMEOUT ${T_TIMEOUT} LABELS ${T_LABELS} ENVIRONMENT ${T_ENVIRONMENT}
     COMMAND ${CMAKE_BINARY_DIR}/bin/tests/${name})
+  # For tests/runner/inputs.py, which must know the sources of each test.
+  foreach(source ${T_SOURCES})
+    get_filename_component(source ${source} ABSOLUTE)
+    set_property(TEST ${name} APPEND PROPERTY REQUIRED_FILES ${source})
+  endforeach()
   if(NOT T_LABELS)
     add_dependencies(unit_tests ${name})
   endif()

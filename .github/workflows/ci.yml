@@ -34,7 +34,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [full, search 180, asan, tsan, upgrade]
+        suite: [full, kernels, search 180, asan, tsan, upgrade]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container: *debian
@@ -78,6 +78,11 @@ jobs:
       TAG: ${{ github.ref_name }}
     steps:
       - uses: actions/checkout@v4
+      # The checkout has replaced the tag with one that lacks its message, so fetch it again.
+      - name: Check that the tag has passed the checks of a release
+        run: |
+          git fetch --force origin "refs/tags/$TAG:refs/tags/$TAG"
+          tools/test release --verify "$TAG"
       - uses: actions/download-artifact@v4
         with:
           name: shoal

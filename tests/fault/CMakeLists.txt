@@ -54,25 +54,12 @@ if(SHOAL_LONG)  # the simulator has these faults, but no mounts
 endif()
 shoal_test(linear_history_test SOURCES linear/history_test.cc linear/history.cc)
 
-# What programs do on four mounts at once, under faults. `tools/test search` runs it with new seeds.
+# What programs do on four mounts at once, under faults. `tools/test search` runs it with new seeds, and
+# `tools/test kernels` on the kernels that users have.
 set(mounts mounts/check_mounts.py TIMEOUT 900 ARGUMENTS)
 shoal_python_test(mounts_test ${mounts} --no-standbys)
 shoal_python_test(mounts_standby_test ${mounts} --standbys --rounds 4 --faults stall-trust take-over)
 shoal_python_test(mounts_finds_test ${mounts} --no-standbys --faults calm --workloads counters --without-drops)
-
-# The same on the kernels that users have, which write pages back and cache names in other ways than new ones.
-# These are the workloads that depend on that; `tools/test search` runs the others there.
-if(NOT SHOAL_SANITIZER AND NOT CMAKE_CROSSCOMPILING)  # either is too slow in an emulated machine
-  foreach(version 6.1 6.12)
-    string(REPLACE . _ name linux_${version})
-    set(emulated TIMEOUT 2400 LABELS cluster ENVIRONMENT SHOAL_BIN=${CMAKE_BINARY_DIR}/bin
-        COMMAND ${CMAKE_SOURCE_DIR}/tests/platforms/with_kernel ${version})
-    shoal_add_test(${name}_mounts_test ${emulated} ${CMAKE_CURRENT_SOURCE_DIR}/mounts/check_mounts.py --no-standbys
-      --rounds 14 --workloads meetings log stores wide-stores strides modes binds switches moves walks
-      wal mapped-counters)
-    shoal_add_test(${name}_cases_test ${emulated} ${CMAKE_SOURCE_DIR}/tests/platforms/mount_cases)
-  endforeach()
-endif()
 
 # A file system that forgets what was not synced, for power cuts of real processes.
 add_library(shoal_forgetful_disk STATIC lossyfs/disk.cc)

@@ -14,6 +14,7 @@ NAMESPACES = ("--mount", "--pid", "--net", "--fork", "--kill-child", "--mount-pr
 NEED = PATH.parents[1] / "tools/need"
 FETCH_KERNEL = str(PATH.with_name("platforms") / "fetch_kernel")
 KERNELS = ("6.1", "6.12")  # of Debian 12 and 13
+ALL_KERNELS = ("5.10", *KERNELS)  # and of Debian 11
 
 
 @dataclasses.dataclass(frozen=True)
@@ -94,7 +95,7 @@ NEEDS = {
     "java": _packages("java", "a JDK and Maven", "javac", "mvn"),
     "full": _packages("full", "the full tier's programs", "ganesha.nfsd", "lintian", "mkfs.xfs", "setfattr", "smbd"),
     "nspawn": _packages("full", "systemd-nspawn", "systemd-nspawn"),
-    **{f"linux-{version}": _kernel(version) for version in KERNELS},
+    **{f"linux-{version}": _kernel(version) for version in ALL_KERNELS},
 }
 
 

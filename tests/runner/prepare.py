@@ -16,6 +16,7 @@ import textwrap
 from typing import NamedTuple
 
 from runner import needs, skips, table
+from runner.inputs import SOURCE
 
 
 class Command(NamedTuple):
@@ -23,9 +24,11 @@ class Command(NamedTuple):
 
     words: list[str]
     environment: list[str]  # NAME=VALUE
+    files: tuple[str, ...] = ()  # the test's script or C++ sources, relative to the checkout
 
 
 def selected(build: pathlib.Path, arguments: list[str]) -> dict[str, Command]:
+    arguments = [word for word in arguments if word not in ("--record", "--resume")]  # those are for tools/verdict
     # Run ctest in a temporary folder. In BUILD, it would overwrite the log of a ctest that is already running.
     with tempfile.TemporaryDirectory() as folder:
         pathlib.Path(folder, "CTestTestfile.cmake").write_text(f"subdirs([[{build.resolve()}]])\n")
@@ -37,7 +40,11 @@ def selected(build: pathlib.Path, arguments: list[str]) -> dict[str, Command]:
     found = {}
     for test in tests:
         properties = {one["name"]: one["value"] for one in test.get("properties", [])}
-        found[test["name"]] = Command(test.get("command", []), properties.get("ENVIRONMENT", []))
+        words = test.get("command", [])
+        own = [word for word in words if not word.endswith("/tests/runner/isolate.py")]
+        paths = [os.path.realpath(word) for word in [*own, *properties.get("REQUIRED_FILES", [])] if word[:1] == "/"]
+        files = tuple(os.path.relpath(path, SOURCE) for path in paths if path.startswith(f"{SOURCE}/"))
+        found[test["name"]] = Command(words, properties.get("ENVIRONMENT", []), files)
     return found
 
 

@@ -1,4 +1,4 @@
-"""Reads and updates tests/tiers, the table of each test's tiers and duration, and checks the tiers' time budgets.
+"""Reads and updates tests/tiers, the table of each test's tiers and duration, and estimates the tiers' times.
 
 tests/support/schedule.cmake parses the same file.
 """
@@ -10,7 +10,10 @@ import shlex
 from collections.abc import Iterable, Mapping
 
 PATH = pathlib.Path(__file__).resolve().parents[1] / "tiers"
-BUDGETS = {"default": 10 * 60, "full": 70 * 60}  # seconds on two cores
+TIERS = ("default", "full")  # those with a column
+# Seconds on two cores. The default tier must pass on a machine of any speed, so only its recorded times are held to a
+# budget. tools/test holds the full tier to its budget by the clock.
+DEFAULT_BUDGET = 10 * 60
 SLOTS = 10  # the parallelism (ctest -j) that tools/test uses on two cores
 
 
@@ -32,7 +35,7 @@ class Row:
         return shlex.split(self.default_arguments) if tier == "default" else []
 
     def line(self) -> str:
-        seconds = "".join(f"{self.seconds.get(tier, '-'):>8}" for tier in BUDGETS)
+        seconds = "".join(f"{self.seconds.get(tier, '-'):>8}" for tier in TIERS)
         traits = ",".join(self.traits) or "-"
         return f"{self.name:<40}{seconds}{self.load:>6}  {traits:<24} {self.default_arguments}".rstrip()
 
@@ -49,7 +52,7 @@ def _is_row(line: str) -> bool:
 def _parse(line: str) -> Row:
     try:
         name, default, full, load, traits, *arguments = line.split(maxsplit=5)
-        seconds = {tier: int(text) for tier, text in zip(BUDGETS, (default, full), strict=True) if text != "-"}
+        seconds = {tier: int(text) for tier, text in zip(TIERS, (default, full), strict=True) if text != "-"}
         return Row(name, seconds, int(load), () if traits == "-" else tuple(traits.split(",")), *arguments)
     except ValueError:
         raise SystemExit(f"tests/tiers: this is not TEST DEFAULT FULL LOAD TRAITS [ARGUMENTS]: {line}") from None
@@ -79,9 +82,6 @@ def duration(tier: str, rows: Iterable[Row]) -> int:
 
 
 def overdrafts(rows: Iterable[Row]) -> list[str]:
-    kept = list(rows)
-    return [
-        f"the tier '{tier}' takes {seconds} s, and may take {budget} s: shorten a test, or move it to a slower tier"
-        for tier, budget in BUDGETS.items()
-        if (seconds := duration(tier, kept)) > budget
-    ]
+    if (seconds := duration("default", rows)) <= DEFAULT_BUDGET:
+        return []
+    return [f"the tier 'default' takes {seconds} s, and may take {DEFAULT_BUDGET} s: shorten a test, or leave it out"]

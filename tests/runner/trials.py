@@ -11,7 +11,7 @@ import tempfile
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from runner import needs, prepare, table
+from runner import needs, prepare, suites, table
 
 SOURCE = table.PATH.parents[1]
 ISOLATE = "tests/runner/isolate.py"
@@ -124,11 +124,15 @@ def _mounts(draw: Draw) -> Trial:
 
 def _kernel(draw: Draw) -> Trial:
     version, seed = draw.chance.choice(needs.KERNELS), draw.seed()
+    if draw.chance.random() < 0.25:
+        suite = draw.chance.choice([one.name for one in suites.read() if one.kind != "script"])
+        words = [version, "--all", "-R", f"/{suite}/"]
+        command = ["env", f"SHOAL_SEED={seed}", "PYTHONPATH=tests", "python3", "-B", "-m", "runner.kernels", *words]
+        repeat = f"SHOAL_SEED={seed} tools/test kernels {shlex.join(words)}"
+        return Trial(f"linux-{version}/{suite}", seed, command, repeat)
     checker = f"tests/fault/mounts/check_mounts.py --seed {seed} --seconds {MOUNTS_SECONDS} --rounds 1 --no-standbys"
-    part, command = ("cases", "tests/platforms/mount_cases") if draw.chance.random() < 0.25 else ("mounts", checker)
-    row = f"linux_{version.replace('.', '_')}_{part}_test"
-    emulated = ["env", "SHOAL_BIN=build/bin", "tests/platforms/with_kernel", version, *command.split()]
-    return Trial(row, seed, ["python3", ISOLATE, row, *emulated], shlex.join(emulated))
+    command = ["env", "SHOAL_BIN=build/bin", "tests/platforms/with_kernel", version, *checker.split()]
+    return Trial(f"linux-{version}/checker", seed, command)
 
 
 def _day(draw: Draw) -> Trial:
@@ -138,7 +142,7 @@ def _day(draw: Draw) -> Trial:
 
 def _model(draw: Draw) -> Trial:
     name, seed = draw.chance.choice([*filter(_can_run, MODELS)]), draw.seed()
-    words, environment = _commands()[name]
+    words, environment, _ = _commands()[name]
     command = ["env", *environment, "SHOAL_RESULTS=", "GTEST_OUTPUT=", f"SHOAL_SEED={seed}", *words]
     return Trial(name, seed, command, f"SHOAL_SEED={seed} tools/test -R '^{name}$'")
 
