@@ -28,6 +28,7 @@ from pathlib import Path
 from bench_cluster import BenchCluster, Build
 from bench_parts import call
 from processor_time import memory_of
+from support import linux
 
 WORKERS = 4
 FIRST = 100_000
@@ -140,7 +141,7 @@ class FilledCluster(BenchCluster):
         """Kills and restarts a server. Returns the seconds until `shoal dev start` has written a file with all copies.
         """
         pid, begin = self.pid(name), time.monotonic()
-        gone = os.pidfd_open(pid)
+        gone = linux.pidfd_open(pid)
         os.kill(pid, signal.SIGKILL)
         select.select([gone], [], [])
         os.close(gone)

@@ -15,6 +15,9 @@ import sys
 
 import mounts
 
+sys.path.append(os.path.dirname(sys.path[0]))
+from support import linux  # noqa: E402
+
 ROOT, PRIVATE = "/run/sim", "/run/simulator"
 ADDR_NO_RANDOMIZE = 0x40000
 NEVER = 1 << 62
@@ -97,7 +100,7 @@ def pause_for_debugger(header: Header, outer_proc: int) -> None:
     """
     print(f"Stopped at {header.now / 1e9:.6f}. Attach to a process, then press Enter.", file=sys.stderr)
     for pid in filter(command_of, others()):
-        handle = os.pidfd_open(pid)
+        handle = linux.pidfd_open(pid)
         outer_pid = text(f"/proc/self/fd/{outer_proc}/self/fdinfo/{handle}").partition("Pid:")[2].split()[0]
         os.close(handle)
         print(f"gdb -p {outer_pid}  # {command_of(pid)}", file=sys.stderr)
@@ -110,7 +113,7 @@ def watch(scenario: int, header: Header, patience: float, outer_proc: int) -> st
 
     Time in which the thread only waits for a core is not counted.
     """
-    ended = os.pidfd_open(scenario)
+    ended = linux.pidfd_open(scenario)
     events, stuck, used_before = -1, 0.0, 0.0
     while not select.select([ended], [], [], TICK)[0]:
         if header.stopped:

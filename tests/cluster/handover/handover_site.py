@@ -10,6 +10,7 @@ import tempfile
 import unittest
 from collections.abc import Iterator
 
+from support import linux
 from support.dev_cluster import state_of
 from support.environment import PROGRAMS
 from support.user_site import KEYS, PUBLIC, UserSite
@@ -43,13 +44,13 @@ class HandoverSite(contextlib.ExitStack):
             env={**self.environment, "SHOAL_TEST_LEAVE_OUT": leave_out},
             check=True,
         )
-        self.callback(self.end, os.pidfd_open(self.keeper(at)))
+        self.callback(self.end, linux.pidfd_open(self.keeper(at)))
         return at
 
     @staticmethod
     def end(process: int) -> None:
         with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(process, signal.SIGKILL)
+            linux.pidfd_send_signal(process, signal.SIGKILL)
         os.close(process)
 
     @staticmethod

@@ -15,6 +15,7 @@ import tempfile
 from collections.abc import Callable
 
 from actor import MOUNTS, Actor, File, Round, Workload, difference, make
+from support import linux
 
 FIRST = bytes(range(1, 251)) * 20
 LARGEST = 30_000
@@ -106,7 +107,7 @@ class Side:
     def change_copy(self) -> None:
         offset, length = self.some_place(), len(self.some_bytes())
         with self.actor.open("source", os.O_RDONLY) as source:
-            assert os.copy_file_range(source, self.fd, length, 0, offset) == length
+            assert linux.copy_file_range(source, self.fd, length, 0, offset) == length
         self.model.put(offset, FIRST[:length])
 
     def change_chmod(self) -> None:
