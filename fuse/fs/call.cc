@@ -182,20 +182,16 @@ static int ReplyWithData(fuse_req_t req, const Payload& payload) {
   return count ? fuse_reply_iov(req, parts, count) : fuse_reply_buf(req, nullptr, 0);
 }
 
-static Op ReplyOnWorker(MountFs& fs, fuse_req_t req, Payload payload) {
-  auto reply = [req, &payload] { return ReplyWithData(req, payload); };
-  fs.queue().Began(FUSE_READ);  // the kernel counts the request until the worker has answered it
-  co_await fs.engine().workers().Run(&reply);
-  fs.queue().Ended(FUSE_READ);
-}
-
 bool Call::Data(const Payload& payload) { return Reply(ReplyWithData, payload); }
 
-void Call::DataByWorker(Payload payload) {
+Task<void> Call::DataByWorker(Payload payload) {
   fuse_req_t req = Take(0);
-  if (!req) return;
-  fuse_req_interrupt_func(req, nullptr, nullptr);  // the request outlives this object
-  ReplyOnWorker(*fs_, req, std::move(payload));
+  if (!req) co_return;
+  fuse_req_interrupt_func(req, nullptr, nullptr);
+  auto reply = [req, &payload] { return ReplyWithData(req, payload); };
+  fs_->queue().Began(FUSE_READ);  // the kernel counts the request until the worker has answered it
+  co_await fs_->engine().workers().Run(&reply);
+  fs_->queue().Ended(FUSE_READ);
 }
 
 bool Call::Bytes(const void* data, size_t size) { return Reply(fuse_reply_buf, static_cast<const char*>(data), size); }

@@ -56,7 +56,7 @@ class Call {
   bool Written(size_t bytes);
   bool Data(const Payload& payload);
   // The same by a worker, a moment later. Not for a short read, by which the kernel learns where the file ends.
-  void DataByWorker(Payload payload);
+  Task<void> DataByWorker(Payload payload);
   bool Bytes(const void* data, size_t size);
   bool Text(const char* text);  // a symlink's target
   bool Size(size_t size);       // of an extended attribute
@@ -128,8 +128,8 @@ struct Op {
 
 // handles.cc
 Task<void> UnlockAll(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t owner, bool flock);
-// Gives up the locks of an open file when its last descriptor is closed, then the file: that of flock(2), whose owner
-// the kernel tells (else 0), and those of F_OFD_SETLK. It acts as the file's opener, since RELEASE names no user.
-Op UnlockAndRemove(MountFs& fs, FileHandle* file, uint64_t flock_owner);
+// Gives up the locks of an open file when its last descriptor is closed, then the file: those of flock(2) and
+// F_OFD_SETLK. It acts as the file's opener, since RELEASE names no user.
+Op UnlockAndRemove(MountFs& fs, FileHandle* file);
 
 }  // namespace shoal::fuse

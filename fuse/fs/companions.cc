@@ -12,12 +12,10 @@
 namespace shoal::fuse {
 namespace {
 
-// Returns whether any lock owner recorded in `handle` still has a lock on the file. A handle does not record the owner
-// of an flock(2) lock, so if it has no owners, any lock of this client on the file counts.
+// Returns whether `handle`, or any lock owner recorded in it, still has a lock on the file.
 bool HoldsLocks(const client::Engine& engine, const FileHandle& handle) {
   const auto holds = [&](const auto& owner) { return engine.HoldsLocks(handle.inode(), owner.first, false); };
-  if (handle.lock_owners.empty()) return handle.handle->state()->lock_users.HasLocks();
-  return std::ranges::any_of(handle.lock_owners, holds);
+  return engine.HoldsLocks(handle.inode(), handle.number, true) || std::ranges::any_of(handle.lock_owners, holds);
 }
 
 }  // namespace

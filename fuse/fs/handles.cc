@@ -15,7 +15,6 @@ namespace {
 
 struct SavedFile {
   uint64_t number, handle;  // FileHandle::number, and the id of the engine's handle
-  uint64_t flock_owner;     // valid only once `released` is set
   int32_t flags;
   uint16_t direct, released;
 };
@@ -43,15 +42,18 @@ Task<void> UnlockAll(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t owner
   if (!unlocked) LogWarning("inode {}: unlocking at close failed: {}", file->inode().value, ToString(unlocked.error()));
 }
 
-Op UnlockAndRemove(MountFs& fs, FileHandle* file, uint64_t flock_owner) {
+Op UnlockAndRemove(MountFs& fs, FileHandle* file) {
   Using<FileHandle> use(fs, file);
   const CredPtr cred = std::make_shared<const client::Cred>(file->handle->cred());
+  fs.closed_locks().Closed(*file);
   fs.RemoveFile(file);  // the handle stays valid until `use` is destroyed
-  if (flock_owner) co_await UnlockAll(fs, cred, file, flock_owner, true);
+  if (fs.engine().HoldsLocks(file->inode(), file->number, true)) co_await UnlockAll(fs, cred, file, file->number, true);
   const std::map<uint64_t, Record> owners = std::exchange(file->lock_owners, {});
   for (const auto& saved : owners) {
+    // If this release is so late that a newer open file has locked under the same owner, the locks are that file's.
     const uint64_t owner = saved.first;
-    if (fs.engine().HoldsLocks(file->inode(), owner, false)) co_await UnlockAll(fs, cred, file, owner, false);
+    if (fs.engine().HoldsLocks(file->inode(), owner, false) && !fs.IsLockOwner(file->inode(), owner))
+      co_await UnlockAll(fs, cred, file, owner, false);
   }
 }
 
@@ -69,7 +71,7 @@ FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flag
       (flags & O_DIRECT) || (writable && (flags & O_APPEND)) || file.handle->state()->lock_users.HasLostHandles();
   file.losses_seen = LockedMappings::LossesOf(file);
   file.leases = engine_.LeaseClock();
-  file.record = ledger_.Put(RecordKind::kFile, SavedFile{number, file.handle->id(), 0, flags, file.direct, 0});
+  file.record = ledger_.Put(RecordKind::kFile, SavedFile{number, file.handle->id(), flags, file.direct, 0});
   return &file;
 }
 
@@ -112,13 +114,18 @@ void MountFs::AddLockOwner(FileHandle& file, uint64_t owner) {
   if (is_new) at->second = ledger_.Put(RecordKind::kLockOwner, SavedLockOwner{file.number, owner});
 }
 
-void MountFs::BeginRelease(FileHandle& file, uint64_t flock_owner) {
-  if (!file.record) return;
-  // Write the record in shared memory through volatile, to keep the two stores in order. If this process crashes
-  // between them, the one that takes over must not see `released` without flock_owner.
-  volatile SavedFile& saved = file.record.body<SavedFile>();
-  saved.flock_owner = flock_owner;
-  saved.released = 1;
+bool MountFs::MayOwnLocks(const FileHandle& file) const {
+  return !file.lock_owners.empty() || engine_.HoldsLocks(file.inode(), file.number, true);
+}
+
+bool MountFs::IsLockOwner(InodeId inode, uint64_t owner) const {
+  return std::ranges::any_of(handles_of_.at(inode), [owner](const FileHandle* file) {
+    return !file->released && file->lock_owners.contains(owner);
+  });
+}
+
+void MountFs::BeginRelease(FileHandle& file) {
+  if (file.record) file.record.body<SavedFile>().released = 1;
 }
 
 void MountFs::Drop(FileHandle* file) {
@@ -126,6 +133,7 @@ void MountFs::Drop(FileHandle* file) {
   others->second.erase(file);
   if (others->second.empty()) handles_of_.erase(others);
   companions_.Closed(*file);
+  closed_locks_.Gone(*file);
   kernel_files_.Close(*file->kernel, file->flags);
   client::HandlePtr handle = std::move(file->handle);
   files_.erase(uint64_t{file->number});
@@ -153,6 +161,7 @@ void MountFs::RemoveFile(FileHandle* file) {
 }
 
 void MountFs::Unuse(FileHandle* file) {
+  closed_locks_.Unused();
   if (--file->users == 0 && file->released) Drop(file);
 }
 
@@ -214,10 +223,11 @@ Status MountFs::Inherit(client::Inheritance& inheritance) {
     pins_.Inherit(file.inode(), number);
     if (file.kernel->saved.followed) follower_.Exposed(file.kernel);
     file.leases = file.kernel->shared ? 0 : engine_.LeaseClock();
+    closed_locks_.Closed(file);  // its RELEASE may be on its way
     if (file.record.body<SavedFile>().released) released.push_back(&file);
   }
   engine_.Proceed();
-  for (FileHandle* file : released) UnlockAndRemove(*this, file, file->record.body<SavedFile>().flock_owner);
+  for (FileHandle* file : released) UnlockAndRemove(*this, file);
   for (auto& [id, handle] : inheritance.handles) {
     if (handle) ReleaseOp(*this, std::move(handle));
   }

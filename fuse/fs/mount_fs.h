@@ -17,8 +17,10 @@
 #include "client/ops/access_times.h"
 #include "common/base/event_loop.h"
 #include "common/base/metrics.h"
+#include "common/base/under_way.h"
 #include "fuse/base/creds.h"
 #include "fuse/base/mount_options.h"
+#include "fuse/fs/closed_locks.h"
 #include "fuse/fs/companions.h"
 #include "fuse/fs/kernel_caches.h"
 #include "fuse/fs/kernel_files.h"
@@ -49,7 +51,9 @@ class Call;
 // A file that the kernel has open, identified by fuse_file_info::fh. MountFs owns it from the open until the kernel has
 // released it and the last request that uses it has ended. A killed caller's requests can outlive the release.
 struct FileHandle {
-  uint64_t number = 0;  // fh: the unique id of the request that opened the file, so it is never reused
+  // fh: the unique id of the request that opened the file. It is never reused, so it names the owner of the handle's
+  // flock(2) lock too.
+  uint64_t number = 0;
   Record record;
   client::HandlePtr handle;
   KernelFilePtr kernel;
@@ -57,6 +61,8 @@ struct FileHandle {
   bool direct = false;  // reads and writes through this handle bypass the page cache
   bool released = false;
   int users = 0;        // number of requests in progress that use this handle
+  uint64_t uses = 0;    // number of requests that have used it
+  UnderWay locking;     // the requests that are taking a lock through it
   uint64_t leases = 0;  // the value of Engine::LeaseClock when the file was opened
   // `writing` lists the threads with a write in progress through this handle, including ones killed meanwhile.
   // `failed_by` is the thread whose write failed last.
@@ -139,6 +145,7 @@ class MountFs {
   KernelSizes& sizes() { return sizes_; }
   SizeFollower& follower() { return follower_; }
   LockedMappings& mappings() { return mappings_; }
+  ClosedLocks& closed_locks() { return closed_locks_; }
   Companions& companions() { return companions_; }
   PinnedFiles& pins() { return pins_; }
   RacedNames& raced() { return raced_; }
@@ -214,9 +221,13 @@ class MountFs {
   // request is repeated: the kernel never got the first answer.
   void UndoOpen(uint64_t number);
   void AddLockOwner(FileHandle& file, uint64_t owner);
+  // Returns whether the handle may have locks that end with it: those of flock(2) and F_OFD_SETLK.
+  bool MayOwnLocks(const FileHandle& file) const;
+  // Returns whether `owner` has taken fcntl(2) locks through a handle of the file that the kernel has not released.
+  bool IsLockOwner(InodeId inode, uint64_t owner) const;
   // Marks the handle as released in shared memory, so that a successor finishes the release after a crash. Call it
-  // before answering RELEASE. `flock_owner` owns a flock(2) lock that must be released too, or is 0.
-  void BeginRelease(FileHandle& file, uint64_t flock_owner);
+  // before answering RELEASE.
+  void BeginRelease(FileHandle& file);
   void RemoveFile(FileHandle* file);  // closes the handle as soon as no request uses it
   void RemoveDir(DirHandle* dir);
   const FileHandle* AnyHandle(InodeId inode) const;  // returns some open handle of the file, or null
@@ -226,7 +237,10 @@ class MountFs {
   // Returns `attr`, updated with any newer attributes and uncommitted writes that the engine has for the file, if it is
   // open.
   client::Attr Renewed(const client::Attr& attr) const;
-  void Use(FileHandle* file) { ++file->users; }
+  void Use(FileHandle* file) {
+    ++file->users;
+    ++file->uses;
+  }
   void Unuse(FileHandle* file);
   void Use(DirHandle* dir) { ++dir->users; }
   void Unuse(DirHandle* dir);
@@ -281,6 +295,7 @@ class MountFs {
   KernelSizes sizes_;
   SizeFollower follower_{*this};
   LockedMappings mappings_{*this};
+  ClosedLocks closed_locks_{*this};
   Companions companions_{engine_};
   PinnedFiles pins_{*this};
   RacedNames raced_{*this};

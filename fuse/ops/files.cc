@@ -124,7 +124,8 @@ Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, 
     fs.caches().GivesEnd(file->inode(), call.thread());
   }
   if (!data) call.Fail(data.error());
-  else if (fs.engine().workers().Suits(size) && PayloadSize(*data) == size) call.DataByWorker(std::move(*data));
+  else if (fs.engine().workers().Suits(size) && PayloadSize(*data) == size)
+    co_await call.DataByWorker(std::move(*data));
   else call.Data(*data);
 }
 
@@ -279,6 +280,7 @@ void FlushHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info) {
   Call call(fs, req);
   if (fs.wire().resent) file->handle->RepeatErrors();
   file->lock_owners.erase(info->lock_owner);
+  fs.closed_locks().Closed(*file);
   if (!fs.engine().HoldsLocks(file->inode(), info->lock_owner, false) && fs.engine().CloseNow(*file->handle)) {
     call.Ok();
     return;
@@ -298,12 +300,9 @@ void ReleaseHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info) {
   FileHandle* file = FileOf(req, info);
   Call call(fs, req);
   if (!file) return void(call.Ok());
-  uint64_t owner = 0;
-  if (info->flock_release && fs.engine().HoldsLocks(file->inode(), info->lock_owner, true)) owner = info->lock_owner;
-  bool locked = owner != 0 || !file->lock_owners.empty();
-  fs.BeginRelease(*file, owner);
+  fs.BeginRelease(*file);
   call.Ok();
-  if (locked) UnlockAndRemove(fs, file, owner);
+  if (fs.MayOwnLocks(*file)) UnlockAndRemove(fs, file);
   else fs.RemoveFile(file);
 }
 

@@ -18,6 +18,7 @@ namespace {
 Op Getlk(MountFs& fs, Call call, FileHandle* file, uint64_t owner, client::LockRange range) {
   Using<FileHandle> use(fs, file);
   call.Arm();
+  co_await fs.closed_locks().Await(*file);
   auto other = co_await fs.engine().GetLock(call.cred(), file->inode(), owner, range);
   if (!other) {
     call.Fail(other.error());
@@ -46,17 +47,19 @@ bool Releases(MountFs& fs, const FileHandle& file, uint64_t owner, bool flock, c
 Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock, client::LockRange range,
            uint64_t wait_id) {
   Using<FileHandle> use(fs, file);
+  const UnderWay::Mark locking(file->locking);
   const CredPtr cred = call.cred_ptr();
   call.Arm(wait_id);
+  // A blocking flock(2) has an owner of its own, and simply queues behind a lock that is being released.
+  if (!flock || wait_id == 0) co_await fs.closed_locks().Await(*file);
   const bool was_exclusive = HoldsExclusive(fs, *file, owner, flock);
   Status status;
-  if (Releases(fs, *file, owner, flock, range)) {
+  if (Releases(fs, *file, owner, flock, range))
     status = co_await fs.mappings().BeforeRelease(*file, call.thread(), was_exclusive);
-    // The wait may have been cancelled meanwhile. The engine can't notice that, since it has not been given `wait_id`
-    // yet.
-    if (status && wait_id != 0 && (call.interrupted() || !fs.lock_waits().Has(wait_id)))
-      status = Fail(ErrorCode::kInterrupted);
-  }
+  // The wait may have been cancelled meanwhile. The engine can't notice that, since it has not been given `wait_id`
+  // yet.
+  if (status && wait_id != 0 && (call.interrupted() || !fs.lock_waits().Has(wait_id)))
+    status = Fail(ErrorCode::kInterrupted);
   if (status) status = co_await fs.engine().SetLock(*cred, *file->handle, owner, flock, range, wait_id);
   while (wait_id != 0 && !status && status.error().code == ErrorCode::kInterrupted && !call.interrupted()) {
     co_await fs.lock_waits().Park(wait_id);
@@ -132,9 +135,9 @@ void FlockHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, int operatio
   client::LockRange range;
   range.exclusive = (operation & LOCK_EX) != 0;
   range.pid = ProcessOfFlock(fs.wire());
-  if (operation & LOCK_UN) return void(Unlock(fs, std::move(call), FileOf(req, info), info->lock_owner, true, range));
-  uint64_t wait_id = operation & LOCK_NB ? 0 : fs.lock_waits().Begin();
-  SetLock(fs, std::move(call), FileOf(req, info), info->lock_owner, true, range, wait_id);
+  FileHandle* file = FileOf(req, info);
+  if (operation & LOCK_UN) return void(Unlock(fs, std::move(call), file, file->number, true, range));
+  SetLock(fs, std::move(call), file, file->number, true, range, operation & LOCK_NB ? 0 : fs.lock_waits().Begin());
 }
 
 }  // namespace shoal::fuse

@@ -67,6 +67,7 @@ shoal_python_test(handover_storm_test handover/handover_storm.py TIMEOUT 400 ARG
 shoal_python_test(old_copies_test failures/old_copies.py TIMEOUT 900)
 shoal_python_test(small_repairs_test failures/small_repairs.py TIMEOUT 900)
 shoal_python_test(good_copies_test failures/good_copies.py TIMEOUT 900)
+shoal_python_test(closed_locks_test mount/closed_locks.py TIMEOUT 300)
 shoal_python_test(lock_holders_test mount/lock_holders.py TIMEOUT 300)
 shoal_python_test(shared_sizes_test mount/shared_sizes.py TIMEOUT 300)
 shoal_python_test(lost_leases_test mount/lost_leases.py TIMEOUT 900)
