@@ -76,6 +76,12 @@ function(shoal_quiet_precompiled target)
   target_compile_options(${target} PRIVATE -Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread)
 endfunction()
 
+# For sources that are less optimized than their precompiled header: -O2 implies these, and g++ refuses the header without them.
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64 AND NOT SHOAL_SANITIZER
+   AND CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo)
+  set(SHOAL_LIKE_PRECOMPILED -munroll-only-small-loops -mvzeroupper -mstv)
+endif()
+
 find_package(Threads REQUIRED)
 # Since version 22 only its own configuration knows what it needs of Abseil; Debian's has none.
 find_package(Protobuf CONFIG QUIET)
@@ -127,7 +133,8 @@ endforeach()
 file(GLOB background metaserver/backup/*.cc metaserver/balance/*.cc metaserver/check/*.cc metaserver/control/*.cc
   metaserver/policy/*.cc metaserver/survey/*.cc metaserver/transfers/*.cc)
 list(FILTER background EXCLUDE REGEX "/(transfers/repair[a-z_]*|balance/mover)\\.cc$")  # these run for each small replica
-set_source_files_properties(${background} TARGET_DIRECTORY shoal_metaserver PROPERTIES COMPILE_OPTIONS ${less_optimized})
+set_source_files_properties(${background} TARGET_DIRECTORY shoal_metaserver PROPERTIES
+  COMPILE_OPTIONS "${less_optimized};${SHOAL_LIKE_PRECOMPILED}")
 # These catch nothing, and are built sooner without the code for unwinding. They may not include nlohmann/json.hpp, CLI11 or Asio:
 # the linker could give other sources a copy of an inline function that aborts instead of throwing.
 foreach(target shoal_proto shoal_metaserver shoal_planner shoal_scheduler shoal_chunkserver shoal_fuse)

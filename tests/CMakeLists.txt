@@ -47,11 +47,7 @@ endfunction()
 function(shoal_compile_quickly target)
   shoal_reuse_precompiled(${target})
   target_compile_options(${target} PRIVATE "$<$<CONFIG:RelWithDebInfo>:-Og;-Wno-maybe-uninitialized>")
-  # -O2 implies these, and newer g++ refuse the precompiled headers without them.
-  if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13
-     AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64 AND NOT SHOAL_SANITIZER)
-    target_compile_options(${target} PRIVATE "$<$<CONFIG:RelWithDebInfo>:-munroll-only-small-loops;-mvzeroupper;-mstv>")
-  endif()
+  target_compile_options(${target} PRIVATE ${SHOAL_LIKE_PRECOMPILED})
 endfunction()
 
 include(support/join.cmake)
