@@ -158,7 +158,7 @@ class Engine {
   void UseCaches(Caches* caches);
   // Who reads credentials from processes may keep them for a while. So when the metaserver refuses something, `renew`
   // gives those of now, and it is asked once more; null: they are the same. Before Start; outlives Stop.
-  using Renew = std::function<std::shared_ptr<const Cred>(const Cred& refused)>;
+  using Renew = std::function<Task<std::shared_ptr<const Cred>>(const Cred& refused)>;
   void OnRefused(Renew renew);
   // Whether what was asked at `since` (a value of LeaseClock) and said of the inode, or of a name in it, is still true
   // and may be cached until Caches::Drop.

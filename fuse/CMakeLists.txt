@@ -1,5 +1,6 @@
 # The mount: libfuse's low-level API over the client's engine.
 add_library(shoal_fuse STATIC
+  proc/files.cc proc/own_threads.cc proc/reader.cc
   base/channel.cc base/control.cc base/creds.cc base/mount_options.cc base/unix_socket.cc
   mounting/attach.cc mounting/file_pins.cc mounting/loss_notes.cc mounting/mount_table.cc mounting/remount.cc
   mounting/sharing.cc
@@ -13,7 +14,7 @@ add_library(shoal_fuse STATIC
   fs/closed_locks.cc fs/companions.cc fs/locked_mappings.cc
   fs/own_walk.cc fs/pinned_files.cc fs/raced_names.cc fs/size_follower.cc fs/working_dirs.cc
   ops/attr.cc ops/dirs.cc ops/files.cc ops/ioctl.cc ops/locks.cc ops/names.cc ops/ops.cc ops/ranges.cc ops/session.cc
-  ops/key_loan.cc
+  ops/held_requests.cc ops/key_loan.cc
   handover/handover.cc
   keeper/keeper.cc keeper/mount_process.cc keeper/succession.cc keeper/watchdog.cc keeper/worker.cc
   mount.cc unmount.cc upgrade.cc)

@@ -11,10 +11,10 @@
 #include "common/os/system_calls.h"
 #include "fuse/base/channel.h"
 #include "fuse/base/control.h"
-#include "fuse/base/creds.h"
 #include "fuse/mount.h"
 #include "fuse/mounting/loss_notes.h"
 #include "fuse/mounting/mount_table.h"
+#include "fuse/proc/files.h"
 #include "fuse/systemd/units.h"
 
 namespace shoal::fuse {

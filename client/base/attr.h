@@ -29,6 +29,7 @@ struct Cred {
   std::vector<uint32_t> groups;                  // supplementary
   std::shared_ptr<const Privileges> privileges;  // null: none
   uint32_t process = 0;                          // of a mount's caller, if it can be seen
+  uint32_t thread = 0;                           // likewise
   bool overdraft = false;                        // see pb::Caller
   // The same user with the cluster's ids, which ACLs have; null: those are the same (KeyUser).
   std::shared_ptr<const Cred> in_cluster = nullptr;

@@ -94,7 +94,7 @@ class EngineImpl final : private SessionListener {
   void FillKeepAlive(pb::KeepAliveRequest& request) override;
   void HearKeepAlive(const pb::KeepAliveResponse& response) override;
   bool IsClosed(InodeId inode) const override;
-  std::shared_ptr<const Cred> RenewCredentials(const Cred& refused) override;
+  Task<std::shared_ptr<const Cred>> RenewCredentials(const Cred& refused) override;
   using Hear = void (EngineImpl::*)(Request);
   void Postpone(Hear hear, Request request) { postponed_.emplace_back(hear, std::move(request)); }
   Task<void> WriteOut(Request request);

@@ -162,8 +162,9 @@ bool EngineImpl::IsClosed(InodeId inode) const { return !core.Find(inode); }
 
 // ---- refusals ----
 
-std::shared_ptr<const Cred> EngineImpl::RenewCredentials(const Cred& refused) {
-  return renew_ ? renew_(refused) : nullptr;
+Task<std::shared_ptr<const Cred>> EngineImpl::RenewCredentials(const Cred& refused) {
+  if (!renew_) co_return nullptr;
+  co_return co_await renew_(refused);
 }
 
 }  // namespace shoal::client

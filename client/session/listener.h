@@ -59,7 +59,7 @@ class SessionListener {
 
   // Called when the metaserver has denied a request with the credentials `refused`. Returns the calling process's
   // current credentials, or null if no change of them is known.
-  virtual std::shared_ptr<const Cred> RenewCredentials(const Cred& refused) = 0;
+  virtual Task<std::shared_ptr<const Cred>> RenewCredentials(const Cred& refused) = 0;
 
  protected:
   ~SessionListener() = default;

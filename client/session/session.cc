@@ -98,13 +98,13 @@ Cred Session::CredOf(const pb::Caller& caller) {
   return cred;
 }
 
-bool Session::Renew(ErrorCode refusal, const Cred& cred, CallKind kind, pb::Caller* caller) {
+Task<bool> Session::Renew(ErrorCode refusal, const Cred& cred, CallKind kind, pb::Caller* caller) {
   const bool refused = refusal == ErrorCode::kAccessDenied || refusal == ErrorCode::kNotPermitted;
   // Don't retry an asynchronous call: its caller has returned, so there are no credentials to read again.
-  if (!refused || kind == CallKind::kEarly) return false;
-  const std::shared_ptr<const Cred> now = listener_.RenewCredentials(cred);
+  if (!refused || kind == CallKind::kEarly) co_return false;
+  const std::shared_ptr<const Cred> now = co_await listener_.RenewCredentials(cred);
   if (now) FillCaller(caller, *now);
-  return now != nullptr;
+  co_return now != nullptr;
 }
 
 // ---- asynchronous calls ----

@@ -76,7 +76,7 @@ class Session {
     FillCaller(request.mutable_caller(), cred);
     key_user_.Hide(&request);
     Result<Reply> reply = co_await requests_.Send(method, request, request.mutable_caller(), kind, try_time, losses);
-    if (!reply && Renew(reply.error().code, cred, kind, request.mutable_caller()))
+    if (!reply && co_await Renew(reply.error().code, cred, kind, request.mutable_caller()))
       reply = co_await requests_.Send(method, request, request.mutable_caller(), kind, try_time, losses);
     if (!reply) co_return Fail(std::move(reply).error());
     Response response;
@@ -215,7 +215,7 @@ class Session {
   static bool IsSynced(const google::protobuf::MessageLite&) { return false; }
   // Handles a request that was denied permission. If the calling process's credentials have changed since, stores the
   // new ones in `caller` and returns true, and the request should be sent once more.
-  bool Renew(ErrorCode refusal, const Cred& cred, CallKind kind, pb::Caller* caller);
+  Task<bool> Renew(ErrorCode refusal, const Cred& cred, CallKind kind, pb::Caller* caller);
   Task<Status> OpenSession(std::shared_ptr<Connection> connection);
   pb::OpenSessionRequest OpenRequest();
   void HearTerms(const pb::OpenSessionResponse& response, BootTime asked);

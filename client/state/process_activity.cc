@@ -12,7 +12,7 @@ namespace {
 
 // For this long after a process writes, its removals may count as its own cleanup. Short, as process ids are reused.
 constexpr int64_t kActivityKeptNs = 10'000'000'000;
-constexpr size_t kMostRemembered = 256, kMostThreads = 4096;
+constexpr size_t kMostRemembered = 256;
 constexpr uint32_t kMostRedirections = 2;
 
 bool IsStale(int64_t then_ns, int64_t now_ns) { return std::abs(now_ns - then_ns) > kActivityKeptNs; }
@@ -31,35 +31,25 @@ void Remember(std::deque<T>& last, T one) {
 
 ProcessActivity::ProcessActivity() : salt_(uint64_t{std::random_device()()} << 32) {}
 
-uint32_t ProcessActivity::ProcessFor(const Cred& cred) {
-  if (cred.process == 0) return 0;
-  if (processes_.size() == kMostThreads) processes_.clear();
-  uint32_t& process = processes_[cred.process];
-  if (process == 0) process = ProcessOf(cred.process);
-  if (process == 0) process = cred.process;
-  return process;
-}
-
 // Forgets idle processes. A live process that has created names is kept, since an editor may be idle for hours before
 // it removes its lock file.
 void ProcessActivity::Sweep(int64_t now_ns) {
   if (!IsStale(swept_ns_, now_ns)) return;
   swept_ns_ = now_ns;
-  processes_.clear();
   std::erase_if(writing_, [&](const auto& one) {
     const auto& [process, writing] = one;
-    return IsStale(writing.last_ns, now_ns) && (writing.made.empty() || (process && ProcessOf(process) != process));
+    return IsStale(writing.last_ns, now_ns) && (writing.made.empty() || (process && !IsMainThread(process)));
   });
 }
 
 ProcessActivity::Writing* ProcessActivity::Find(const Cred& cred) {
-  const auto found = writing_.empty() ? writing_.end() : writing_.find(ProcessFor(cred));
+  const auto found = writing_.empty() ? writing_.end() : writing_.find(cred.process);
   return found == writing_.end() ? nullptr : &found->second;
 }
 
 ProcessActivity::Writing& ProcessActivity::Writes(const Cred& cred, int64_t now_ns, bool only_output) {
   Sweep(now_ns);
-  Writing& writing = writing_[ProcessFor(cred)];
+  Writing& writing = writing_[cred.process];
   const bool anew = IsStale(writing.last_ns, now_ns);
   if (anew) writing.since_ns = now_ns;
   writing.only_output = only_output && writing.only_output && writing.step < kMostRedirections;
@@ -75,7 +65,7 @@ void ProcessActivity::Creates(const Cred& cred, int64_t now_ns, int flags, Inode
 
 void ProcessActivity::Names(const Cred& cred, int64_t now_ns, InodeId parent, std::string_view name) {
   Sweep(now_ns);
-  Writing& writing = writing_[ProcessFor(cred)];
+  Writing& writing = writing_[cred.process];
   if (writing.since_ns == 0) writing.since_ns = now_ns;
   Remember(writing.made, HashOfName(parent.value, name));
 }
@@ -99,7 +89,7 @@ void ProcessActivity::Lists(const Cred& cred, InodeId directory) {
 void ProcessActivity::Removes(const Cred& cred, int64_t now_ns, pb::UnlinkRequest* request) {
   Sweep(now_ns);
   pb::Remover* remover = request->mutable_remover();
-  remover->set_process(salt_ | ProcessFor(cred));
+  remover->set_process(salt_ | cred.process);
   Writing* writing = Find(cred);
   if (!writing) return;
   const bool own = std::erase(writing->made, HashOfName(request->parent(), request->name())) > 0;

@@ -12,7 +12,7 @@ namespace shoal::client {
 
 // Remembers what each process has recently written, created and listed. A summary (pb::Remover) is sent with the
 // process's unlinks and stored in the trash, so that undelete can tell a program that removes its own temporary files
-// from a recursive `rm`. In a mount, Cred::process identifies the calling thread; a library counts as one process.
+// from a recursive `rm`. A library counts as one process.
 // Times are by the metaserver's clock. Owner: Core.
 class ProcessActivity {
  public:
@@ -43,14 +43,12 @@ class ProcessActivity {
     std::deque<uint64_t> made;   // hashes of the names that the process has created most recently
   };
 
-  uint32_t ProcessFor(const Cred& cred);
   Writing& Writes(const Cred& cred, int64_t now_ns, bool only_output);
   Writing* Find(const Cred& cred);
   void Sweep(int64_t now_ns);
 
   const uint64_t salt_;
-  std::unordered_map<uint32_t, uint32_t> processes_;  // thread id -> process id
-  std::unordered_map<uint32_t, Writing> writing_;     // keyed by process id
+  std::unordered_map<uint32_t, Writing> writing_;  // keyed by process id
   int64_t swept_ns_ = 0;
 };
 

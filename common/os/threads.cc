@@ -1,16 +1,13 @@
 #include "common/os/threads.h"
 
-#include <fstream>
-#include <string>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <cerrno>
 
 namespace shoal {
 
-uint32_t ProcessOf(uint32_t thread) {
-  std::ifstream status("/proc/" + std::to_string(thread) + "/status");
-  for (std::string line; std::getline(status, line);) {
-    if (line.starts_with("Tgid:")) return static_cast<uint32_t>(std::stoul(line.substr(5)));
-  }
-  return 0;
-}
+// Signal 0 is not sent. The kernel looks the thread up in the process before it checks the right to signal it.
+bool IsMainThread(uint32_t thread) { return syscall(SYS_tgkill, thread, thread, 0) == 0 || errno == EPERM; }
 
 }  // namespace shoal

@@ -1,11 +1,11 @@
-// Information from /proc about other processes' threads.
+// What the kernel tells about other processes' threads without /proc, whose files can block their reader.
 #pragma once
 
 #include <cstdint>
 
 namespace shoal {
 
-// Returns the id of the process to which `thread` belongs, or 0 if the thread is gone.
-uint32_t ProcessOf(uint32_t thread);
+// Returns whether `thread` exists, and is the main thread of its process, which then has the same id.
+bool IsMainThread(uint32_t thread);
 
 }  // namespace shoal

@@ -34,6 +34,8 @@ inline constexpr std::string_view kAttach = "attach";  // carries the Place and 
 // The worker process now serves the mount. The text is the device number, and the mount's first worker also sends the
 // mount's descriptors (HandoverFds). Both are left out if another mount's process serves this one.
 inline constexpr std::string_view kServing = "serving";
+// The worker's event loop runs. It says so every second while it serves.
+inline constexpr std::string_view kAlive = "alive";
 // The file system is unmounted, and the worker is flushing its writes.
 inline constexpr std::string_view kEnding = "ending";
 // The worker process is exiting. The text is its result (EncodeStatus), which the supervisor (keeper) passes on.

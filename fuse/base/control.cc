@@ -8,7 +8,7 @@
 #include <cerrno>
 
 #include "common/os/system_calls.h"
-#include "fuse/base/creds.h"
+#include "fuse/proc/files.h"
 
 namespace shoal::fuse {
 namespace {

@@ -22,7 +22,8 @@ Call::Call(MountFs& fs, fuse_req_t req)
       opcode_(fs.wire().opcode()),
       umask_(fuse_req_ctx(req)->umask),
       statx_(fs.wire().statx),
-      started_(std::chrono::steady_clock::now()) {
+      started_(std::chrono::steady_clock::now()),
+      cred_(fs.wire().caller) {
   fs.queue().Began(opcode_);
   fs.caches().Heard(thread());
 }
@@ -62,22 +63,6 @@ void Call::Interrupted() {
   }
 }
 
-void Call::CheckKilled() {
-  // A signal that the process handles must not make a file operation fail; one that kills it may.
-  if (!req_ || !ParseKillPending(ReadProcStatus(fuse_req_ctx(req_)->pid))) return;
-  cred_ptr();  // the handler goes on, and may ask for it when the request is gone
-  Error(EINTR);
-}
-
-const CredPtr& Call::cred_ptr() {
-  if (!cred_) {
-    const fuse_ctx* context = fuse_req_ctx(req_);
-    cred_ = fs_->CredOf(context->uid, context->gid, static_cast<uint32_t>(context->pid));
-  }
-  return cred_;
-}
-
-const client::Cred& Call::cred() { return *cred_ptr(); }
 uint32_t Call::thread() const { return req_ ? static_cast<uint32_t>(fuse_req_ctx(req_)->pid) : 0; }
 
 fuse_req_t Call::Take(int error) {

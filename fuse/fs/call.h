@@ -36,10 +36,11 @@ class Call {
   // wait. The Call must stay where it is: called first thing in a coroutine.
   void Arm(uint64_t wait_id = 0);
 
-  const client::Cred& cred();
-  const CredPtr& cred_ptr();
-  uint32_t umask() const { return umask_; }  // of the caller
-  uint32_t thread() const;                   // its number
+  const client::Cred& cred() const { return *cred_; }
+  const CredPtr& cred_ptr() const { return cred_; }
+  uint32_t umask() const { return umask_; }            // of the caller
+  uint32_t thread() const;                             // its number
+  uint32_t process() const { return cred_->process; }  // 0 if it can't be seen
   bool waiting() const { return req_ != nullptr; }
   bool interrupted() const { return interrupted_; }
 
@@ -64,9 +65,6 @@ class Call {
   bool StatFs(const client::FsStat& stat);
   bool Lock(const struct flock& lock);
   bool Ioctl(const void* data, size_t size);
-
-  // Called again and again while an interrupted request waits: lets go of a caller that is being killed.
-  void CheckKilled();
 
  private:
   static void OnInterrupt(fuse_req_t req, void* call);

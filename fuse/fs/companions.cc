@@ -6,7 +6,6 @@
 #include <array>
 
 #include "client/state/inode_state.h"
-#include "common/os/threads.h"
 #include "fuse/fs/mount_fs.h"
 
 namespace shoal::fuse {
@@ -37,19 +36,18 @@ void Companions::Closed(FileHandle& handle) {
   handle.locker.reset();
 }
 
-void Companions::Opened(FileHandle& handle, uint32_t thread) {
+void Companions::Opened(FileHandle& handle, uint32_t process) {
   if ((handle.flags & (O_ACCMODE | O_APPEND)) != O_RDWR || !HasLockers(handle.kernel->directory)) return;
-  const uint32_t process = ProcessOf(thread);
   if (HasLock({handle.kernel->directory, process}, handle.inode()).value_or(false))
     handle.handle->state()->lock_users.MakeCompanion(handle.handle->number(), process);
 }
 
-Result<bool> Companions::GuardsRemoval(InodeId directory, uint32_t thread) const {
-  return HasLockers(directory) ? HasLock({directory, ProcessOf(thread)}) : false;
+Result<bool> Companions::GuardsRemoval(InodeId directory, uint32_t process) const {
+  return HasLockers(directory) ? HasLock({directory, process}) : false;
 }
 
-Result<bool> Companions::GuardsReplacement(InodeId directory, uint32_t thread) const {
-  return HasLockers(directory) ? HasLock({directory, ProcessOf(thread), true}) : false;
+Result<bool> Companions::GuardsReplacement(InodeId directory, uint32_t process) const {
+  return HasLockers(directory) ? HasLock({directory, process, true}) : false;
 }
 
 Status Companions::CheckLogLock(const FileHandle& handle, const client::LockRange& range) const {

@@ -39,16 +39,16 @@ class Companions {
   void Locked(FileHandle& handle, const client::LockRange& range);
   void Closed(FileHandle& handle);
   // Marks the newly opened `handle` as a companion, which becomes unusable if its process loses its byte-range locks.
-  // Does so only if the handle is O_RDWR without O_APPEND, and the process of `thread` has such a lock on another file
+  // Does so only if the handle is O_RDWR without O_APPEND, and `process` has such a lock on another file
   // in the same directory.
-  void Opened(FileHandle& handle, uint32_t thread);
+  void Opened(FileHandle& handle, uint32_t process);
 
-  // Returns whether the process of `thread` has a byte-range lock on a file in `directory`. Fails with kIo if the
+  // Returns whether `process` has a byte-range lock on a file in `directory`. Fails with kIo if the
   // process has lost its locks there, and has not closed their handles yet.
-  Result<bool> GuardsRemoval(InodeId directory, uint32_t thread) const;
-  // Returns whether the process of `thread` has a byte-range lock or an exclusive whole-file lock on a file in
+  Result<bool> GuardsRemoval(InodeId directory, uint32_t process) const;
+  // Returns whether `process` has a byte-range lock or an exclusive whole-file lock on a file in
   // `directory`. Fails with kIo if it has lost those locks, and has not closed their handles yet.
-  Result<bool> GuardsReplacement(InodeId directory, uint32_t thread) const;
+  Result<bool> GuardsReplacement(InodeId directory, uint32_t process) const;
   // Checks an fcntl(2) lock that `handle` has just acquired. Fails with kIo if it is an exclusive lock on a log (an
   // O_APPEND handle), and the process has lost its locks on the other files in that directory.
   Status CheckLogLock(const FileHandle& handle, const client::LockRange& range) const;

@@ -36,7 +36,7 @@ constexpr uint64_t kWorthKeeping = 64 << 10;
 KernelCaches::KernelCaches(MountFs& fs)
     : fs_(fs),
       cached_(fs.ledger()),
-      answered_(fs.loop(), cached_),
+      answered_(fs.loop(), fs.processes(), cached_),
       moves_(fs.ledger(), kernel_),
       notifier_(fs.loop()) {}
 
@@ -195,21 +195,21 @@ NotificationPtr KernelCaches::BeginProbe(uint64_t directory) {
 }
 
 Task<DirectoryMoves::Step> KernelCaches::PlanMove(uint64_t directory, uint64_t parent, std::string name,
-                                                  uint32_t thread) {
+                                                  Walker walker) {
   using Step = DirectoryMoves::Step;
   const Step step = notifier_.started() ? moves_.Plan(directory, parent, name) : Step::kNone;
   if (step == Step::kProbe) {
-    const bool repeated = moves_.IsRepeated(thread);
+    const bool repeated = moves_.IsRepeated(walker);
     const Notifications probes = {BeginProbe(directory)};
     const Duration limit = repeated && moves_.Find(directory)->probe ? kLongWait : kShortWait;
     co_await notifier_.Await(probes, limit);
-    co_return moves_.AfterProbe(directory, thread, repeated, *probes.front());
+    co_return moves_.AfterProbe(directory, walker, repeated, *probes.front());
   }
   if (step != Step::kDropOldName) co_return step;
   const Notifications drops = {notifier_.DropName(moves_.Find(directory)->parent, moves_.NameOf(directory))};
-  if (moves_.MayGetLocks(thread)) {
+  if (moves_.MayGetLocks(walker)) {
     co_await notifier_.Await(drops, kLongWait);
-    if (moves_.AfterDrop(thread, *drops.front()) == Step::kTry) co_return Step::kTry;
+    if (moves_.AfterDrop(walker, *drops.front()) == Step::kTry) co_return Step::kTry;
   }
   bool late = false;
   const auto timer = WakeAfter(fs_.loop(), kForgetComes, notifier_.changed(), &late);
@@ -219,13 +219,16 @@ Task<DirectoryMoves::Step> KernelCaches::PlanMove(uint64_t directory, uint64_t p
 
 Task<void> KernelCaches::Place(InodeId directory, uint64_t parent, std::string name, uint32_t thread) {
   using Step = DirectoryMoves::Step;
+  Walker walker{.thread = thread};
+  if (moves_.Plan(fs_.NodeOf(directory), parent, name) != Step::kNone)
+    walker.call = co_await fs_.processes().CallOf(thread);
   while (directory != fs_.root()) {
     if (moves_.IsDead(fs_.NodeOf(directory))) fs_.nodes().Renumber(directory);
     const uint64_t node = fs_.NodeOf(directory);
-    const Step planned = co_await PlanMove(node, parent, name, thread);
+    const Step planned = co_await PlanMove(node, parent, name, walker);
     // The directory was renumbered meanwhile, so start over with the new number.
     if (fs_.NodeOf(directory) != node) continue;
-    const Step step = moves_.Conclude(planned, node, parent, name, thread);
+    const Step step = moves_.Conclude(planned, node, parent, name, walker);
     if (step == Step::kTry) moves_.Follow(node, BeginProbe(node));
     if (step != Step::kRefused) co_return;
     // The kernel can't move the directory's dentry to the new path, so give the directory a new inode number. The

@@ -138,7 +138,7 @@ class KernelCaches : public client::Caches {
   Duration TimeLeft(InodeId directory) const;
   void InheritNames();
   Task<void> ExpireInherited();
-  Task<DirectoryMoves::Step> PlanMove(uint64_t directory, uint64_t parent, std::string name, uint32_t thread);
+  Task<DirectoryMoves::Step> PlanMove(uint64_t directory, uint64_t parent, std::string name, Walker walker);
   NotificationPtr BeginProbe(uint64_t directory);
   // Invalidates the inode's attributes and, if `pages_from` is given, its pages from that offset on.
   Task<void> DropInode(InodeId inode, std::optional<uint64_t> pages_from);

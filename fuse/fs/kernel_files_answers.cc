@@ -14,10 +14,10 @@ namespace {
 constexpr Duration kSetPermissionsWithin = 1s;
 constexpr int kTriesWithoutPause = 4;
 
-// Returns whether to delay the answer to `thread` until the mount has set the file's permissions in the kernel, which
+// Returns whether to delay the answer to `call` until the mount has set the file's permissions in the kernel, which
 // it does with a lookup of its own. stat(2) need not wait, as it checks no permissions of the file. link(2) must not,
 // as it may hold the directory lock that this lookup needs.
-bool MayAwaitProbe(uint32_t thread) { return !IsInStat(thread) && !IsLinking(thread); }
+bool MayAwaitProbe(const SystemCall& call) { return !call.IsStat() && !call.IsLink(); }
 
 bool HasNewAccess(const KernelFile& file, const client::Attr& attr) {
   return file.access.permissions != PermissionsOf(attr) || file.access.links != attr.nlink;
@@ -44,20 +44,24 @@ Task<void> KernelFiles::Prepare(client::Attr* attr, uint32_t thread, Use use) {
   if (file) {
     KernelSizes& sizes = fs_.sizes();
     const bool forced = use == Use::kForced || use == Use::kSet;
+    const bool depends_on_call = (use == Use::kCheck && !file->Has(PermissionsOf(*attr))) ||
+                                 (use != Use::kRead && file->handles.all > 0 && HasNewAccess(*file, *attr));
+    SystemCall call;
+    if (!forced && depends_on_call) call = co_await fs_.processes().CallOf(thread);
     if (use != Use::kSet && !file->IsSettled(thread)) co_await Settle(*file, attr);
     if (forced && !file->in_flight.stores.empty()) {
       static_cast<void>(co_await sizes.AwaitStores(*file));
       attr->size = fs_.Renewed(*attr).size;
     } else if (!forced && fs_.nodes().Knows(inode)) {
       if (use == Use::kRead && sizes.MayBeTooLong(*file, attr->size)) co_await sizes.Lower(*file, *attr);
-      if (use == Use::kCheck && !file->Has(PermissionsOf(*attr)) && MayAwaitProbe(thread))
+      if (use == Use::kCheck && !file->Has(PermissionsOf(*attr)) && MayAwaitProbe(call))
         co_await SetPermissions(*file, *attr);
       // Raise the file size cached in the kernel if it may be too small. That takes a FUSE_NOTIFY_STORE, which makes
       // the kernel discard this answer, so skip it if the answer brings new permissions or a new link count. Two cases
       // never skip it: a read needs the size; and stat(2) returns even discarded attributes, and its caller may go on
       // to map the file.
       const bool raises = !IsSized(*file) && file->handles.all > 0 &&
-                          (use == Use::kRead || !HasNewAccess(*file, *attr) || IsInStat(thread));
+                          (use == Use::kRead || !HasNewAccess(*file, *attr) || call.IsStat());
       if (raises) co_await Raise(*file, *attr, clock);
     }
   }

@@ -13,6 +13,7 @@
 #include "common/os/system_calls.h"
 #include "fuse/fs/mount_fs.h"
 #include "fuse/mounting/mount_table.h"
+#include "fuse/proc/own_threads.h"
 
 namespace shoal::fuse {
 namespace {

@@ -10,8 +10,8 @@
 
 #include "client/state/inode_state.h"
 #include "common/base/log.h"
-#include "common/os/threads.h"
 #include "fuse/fs/mount_fs.h"
+#include "fuse/proc/files.h"
 
 namespace shoal::fuse {
 namespace {
@@ -24,13 +24,10 @@ constexpr Duration kMapsTimeout = 200ms;
 // no other client has the file open, and makes further searches unnecessary.
 constexpr uint32_t kSearchesForLease = 32;
 
-void NoteReleaser(KernelFile::Locked& locked, uint32_t thread) {
+void NoteReleaser(KernelFile::Locked& locked, uint32_t process) {
   std::vector<uint32_t>& noted = locked.releasers;
-  const auto has = [&noted](uint32_t process) { return std::ranges::count(noted, process) > 0; };
-  if (locked.mapped || has(0) || has(thread) || (!noted.empty() && locked.last_thread == thread)) return;
-  locked.last_thread = thread;
-  const uint32_t process = thread != 0 && noted.size() < kMostReleasers ? ProcessOf(thread) : 0;
-  if (!has(process)) noted.push_back(process);
+  if (locked.mapped || std::ranges::count(noted, 0u) > 0 || std::ranges::count(noted, process) > 0) return;
+  noted.push_back(noted.size() < kMostReleasers ? process : 0);
 }
 
 }  // namespace
@@ -45,14 +42,14 @@ void LockedMappings::Inherit(KernelFile& file) {
 
 Task<SharedMapping> LockedMappings::FindMapping(KernelFile& file, std::vector<uint32_t> processes) {
   if (processes.empty() || !file.MayBeMapped() || !file.pages.used) co_return SharedMapping::kNone;
-  const auto found = std::make_shared<SharedMapping>(SharedMapping::kNone);
-  Notifier& notifier = fs_.caches().notifier();
-  std::function<void()> look = [found, processes, device = fs_.device(), inode = fs_.ShownNumber(file.inode)] {
-    for (const uint32_t process : processes) *found = std::max(*found, SharedMappingOf(process, device, inode));
-  };
-  const Notifications looking = {notifier.Run(std::move(look))};
-  co_await notifier.Await(looking, kMapsTimeout);
-  co_return AreDone(looking) ? *found : SharedMapping::kWritable;
+  co_return co_await fs_.processes().Ask(
+      SharedMapping::kWritable,
+      [processes, device = fs_.device(), inode = fs_.ShownNumber(file.inode)] {
+        SharedMapping found = SharedMapping::kNone;
+        for (const uint32_t process : processes) found = std::max(found, SharedMappingOf(process, device, inode));
+        return found;
+      },
+      kMapsTimeout);
 }
 
 // A mapping that is read-only now may have been written before an mprotect(2). But most read-only mappings belong to
@@ -71,17 +68,17 @@ Task<void> LockedMappings::StoreWriteBacks(FileHandle& handle) {
   co_await fs_.engine().StoreMapped(*handle.handle);
 }
 
-Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, uint32_t thread, bool exclusive) {
+Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, const client::Cred& caller, bool exclusive) {
   KernelFile& file = *handle.kernel;
   client::Engine& engine = fs_.engine();
   bool mapped = false;
   if (!engine.IsSoleUser(*handle.handle)) {
-    mapped = co_await MayHaveStores(file, std::vector(1, thread), exclusive);
+    mapped = co_await MayHaveStores(file, std::vector(1, caller.thread), exclusive);
     const bool often = file.MayBeMapped() && ++file.locked.searches % kSearchesForLease == 0;
     if (mapped || often) co_await engine.OwnIfUnshared(*handle.handle);
   }
   if (engine.IsSoleUser(*handle.handle)) {
-    if (file.MayBeMapped()) NoteReleaser(file.locked, thread);
+    if (file.MayBeMapped()) NoteReleaser(file.locked, caller.process);
     co_return Status();
   }
   if (mapped && engine.CheckLocks(*handle.handle)) {
@@ -97,12 +94,12 @@ Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, uint32_t thread, 
   const client::LockUsers& users = handle.handle->state()->lock_users;
   const bool usable = engine.CheckLocks(*handle.handle).has_value();
   if (usable && std::exchange(handle.losses_seen, LossesOf(handle)) == LossesOf(handle)) co_return Status();
-  const uint32_t process = ProcessOf(thread);
+  const uint32_t process = caller.process;
   const bool has_written = usable ? exclusive : users.lost_writers().contains(process);
   if (!usable && !has_written) co_return Status();
   if (has_written && process != 0 && users.IsCompanion(handle.handle->number())) {
     LogError("inode {}: process {} gets SIGBUS, because its stores into a mapping are lost", file.inode.value, process);
-    syscall(SYS_tgkill, process, thread, SIGBUS);
+    syscall(SYS_tgkill, process, caller.thread, SIGBUS);
   }
   co_return Fail(ErrorCode::kIo, "what was stored into a mapping under the lock is lost");
 }

@@ -6,8 +6,8 @@
 
 #include "common/base/event_loop.h"
 #include "common/base/result.h"
-#include "fuse/base/creds.h"
 #include "fuse/kernel/kernel_file.h"
+#include "fuse/proc/shared_mapping.h"
 
 namespace shoal::fuse {
 
@@ -37,7 +37,7 @@ class LockedMappings {
   // Fails with kIo if writes to the mapping were lost; the caller must still release the lock. A database would ignore
   // that error and report its commit as successful. So the writing thread also gets SIGBUS if the file is a "companion"
   // (companions.h), such as a log that the database protects by locking another file.
-  Task<Status> BeforeRelease(FileHandle& handle, uint32_t thread, bool exclusive);
+  Task<Status> BeforeRelease(FileHandle& handle, const client::Cred& caller, bool exclusive);
   // Waits until the chunkservers have the file's mapped writes, if other clients may need them. Call it before
   // releasing the locks of a closed descriptor or an exiting process. The kernel has then already written the pages
   // back by itself.

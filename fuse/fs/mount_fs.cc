@@ -9,6 +9,7 @@
 #include "common/base/log.h"
 #include "fuse/fs/call.h"
 #include "fuse/fs/convert.h"
+#include "fuse/proc/files.h"
 
 namespace shoal::fuse {
 namespace {
@@ -101,8 +102,7 @@ MountFs::MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const 
       errors_(metrics.counter("shoal_mount_trouble_total", "Requests that failed because of the cluster")) {
   engine.UseCaches(&caches_);
   engine.atimes().UseForMount([this](InodeId file) { freshness_.Changed(file); });
-  engine.OnRefused(
-      [this](const client::Cred& refused) { return creds_.Renew(refused, std::chrono::steady_clock::now()); });
+  engine.OnRefused([this](const client::Cred& refused) { return creds_.Renew(refused); });
   metrics.gauge_function("shoal_mount_dirty_bytes", "Written bytes that are not yet on the chunkservers",
                          [&engine] { return static_cast<double>(engine.dirty_bytes()); });
 }
@@ -139,19 +139,37 @@ void MountFs::Finished(uint32_t opcode, Duration latency, int error) {
 
 void MountFs::AddInterrupted(Call* call) {
   interrupted_.insert(call);
-  call->CheckKilled();
-  if (!interrupted_.empty() && !interrupt_timer_) {
-    interrupt_timer_ = loop_.RunAfter(kInterruptCheck, [this] { CheckInterrupted(); });
-  }
+  CheckKilled({call->thread()});
+  if (!interrupt_timer_) interrupt_timer_ = loop_.RunAfter(kInterruptCheck, [this] { CheckInterrupted(); });
 }
 
 void MountFs::CheckInterrupted() {
-  std::vector<Call*> calls(interrupted_.begin(), interrupted_.end());
-  for (Call* call : calls) {
-    if (interrupted_.contains(call)) call->CheckKilled();
-  }
   interrupt_timer_.reset();
-  if (!interrupted_.empty()) interrupt_timer_ = loop_.RunAfter(kInterruptCheck, [this] { CheckInterrupted(); });
+  if (interrupted_.empty()) return;
+  std::vector<uint32_t> threads;
+  std::ranges::transform(interrupted_, std::back_inserter(threads), &Call::thread);
+  CheckKilled(std::move(threads));
+  interrupt_timer_ = loop_.RunAfter(kInterruptCheck, [this] { CheckInterrupted(); });
+}
+
+// Fails the interrupted requests of those `threads` that are being killed. A signal that the process handles must not
+// make a file operation fail, so a thread that can't be read goes on waiting.
+void MountFs::CheckKilled(std::vector<uint32_t> threads) {
+  using Threads = std::unordered_set<uint32_t>;
+  processes_.AskThen(
+      Threads(),
+      [threads = std::move(threads)] {
+        Threads killed;
+        for (const uint32_t thread : threads) {
+          if (ParseKillPending(ReadProcStatus(thread))) killed.insert(thread);
+        }
+        return killed;
+      },
+      [this](const Threads& killed) {
+        for (Call* call : std::vector(interrupted_.begin(), interrupted_.end())) {
+          if (killed.contains(call->thread())) call->Error(EINTR);
+        }
+      });
 }
 
 void MountFs::LogTrouble(uint32_t opcode, const Error& error) {

@@ -71,7 +71,6 @@ struct FileHandle {
   // The lock owners that took fcntl(2) locks through this handle and have not closed a descriptor of it since. Those
   // left at the release own open file description locks (F_OFD_SETLK), which the kernel never unlocks by itself.
   std::map<uint64_t, Record> lock_owners;
-  uint32_t used_by = 0;      // the thread last reported to the engine as this handle's user (NoteUser)
   uint64_t losses_seen = 0;  // LockedMappings::LossesOf when last checked; a rise means lost mmap writes
   std::optional<Companions::Locker> locker;  // the process that last took a lock through this handle, for Companions
 
@@ -90,22 +89,27 @@ struct DirHandle {
   int users = 0;
 };
 
-// Holds the raw FUSE request being dispatched, and the results of the INIT handshake, for details that libfuse does not
-// pass on. Owner: MountFs; used on the mount's event loop.
-struct Wire {
-  Buffer buffer;              // the request being dispatched lies at its start
-  size_t size = 0;            // the request's size in bytes
-  uint64_t unique = 0;        // the request's unique id
-  bool resent = false;        // an earlier worker process has read the request, and may have executed it
+// A raw FUSE request, for details that libfuse does not pass on. A plain value.
+struct RawRequest {
+  Buffer buffer;        // the request lies at its start
+  size_t size = 0;      // the request's size in bytes
+  uint64_t unique = 0;  // the request's unique id
+  bool resent = false;  // an earlier worker process has read the request, and may have executed it
+  // libfuse 3.14 knows neither TMPFILE nor STATX, so these requests are passed to it as similar ones that it knows.
+  bool tmpfile = false;  // this CREATE is really a TMPFILE
+  bool statx = false;    // this GETATTR is really a STATX
+  CredPtr caller;        // never null while a handler runs (HeldRequests)
+};
+
+// Holds the request being dispatched, and the results of the INIT handshake. Owner: MountFs; used on the mount's event
+// loop.
+struct Wire : RawRequest {
   std::string init;           // the bytes of the INIT request
   uint64_t init_unique = 0;   // the INIT request's unique id until it is answered; then 0
   uint64_t init_flags = 0;    // the flags that the kernel offered in INIT
   uint32_t kernel_minor = 0;  // the minor version of the kernel's FUSE protocol
   uint64_t answer_flags = 0;  // the flags in the answer to INIT
   bool ready = false;         // INIT was answered
-  // libfuse 3.14 knows neither TMPFILE nor STATX, so these requests are passed to it as similar ones that it knows.
-  bool tmpfile = false;  // this CREATE is really a TMPFILE
-  bool statx = false;    // this GETATTR is really a STATX
 
   uint32_t opcode() const;
   // Returns whether the request asks to clear the set-id bits (HANDLE_KILLPRIV_V2). libfuse 3.14 doesn't pass that on.
@@ -131,6 +135,8 @@ class MountFs {
   Unanswered& unanswered() { return unanswered_; }
   LockWaits& lock_waits() { return lock_waits_; }
   Wire& wire() { return wire_; }
+  ProcessReader& processes() { return processes_; }
+  CredCache& creds() { return creds_; }
   Freshness& freshness() { return freshness_; }
   ListingCache& listings() { return listings_; }
   Nodes& nodes() { return nodes_; }
@@ -191,14 +197,6 @@ class MountFs {
   }
   // Returns whether the inode is a regular file that is not in a snapshot.
   bool IsChangeable(const client::Attr& attr) const { return S_ISREG(attr.mode) && IsLive(attr.inode); }
-
-  CredPtr CredOf(uint32_t uid, uint32_t gid, uint32_t pid) {
-    if (const OwnWalk& walk = working_dirs_.walk(); walk.IsWalker(pid))
-      return std::make_shared<const client::Cred>(walk.user());
-    const SteadyTime now = std::chrono::steady_clock::now();
-    pins_.suspects().Asked(pid, now);
-    return creds_.Get(uid, gid, pid, now);
-  }
 
   // With -o dirsync, waits until the changes to `directory` are on the metaserver's disk. A failure is only logged,
   // since the change itself was made.
@@ -271,6 +269,7 @@ class MountFs {
 
  private:
   void CheckInterrupted();
+  void CheckKilled(std::vector<uint32_t> threads);
   void Drop(FileHandle* file);
   Status InheritHandles(client::Inheritance& inheritance);
 
@@ -284,7 +283,8 @@ class MountFs {
   bool keeps_atimes_;
   std::string device_;
   Wire wire_;
-  CredCache creds_;
+  ProcessReader processes_{loop_};
+  CredCache creds_{processes_};
   Freshness freshness_;
   ListingCache listings_;
   Nodes nodes_;

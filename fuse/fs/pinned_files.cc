@@ -10,6 +10,7 @@
 
 #include "fuse/fs/mount_fs.h"
 #include "fuse/mounting/mount_table.h"
+#include "fuse/proc/files.h"
 
 namespace shoal::fuse {
 namespace {
@@ -19,6 +20,8 @@ using Scope = PinSuspects::Scope;
 // The timeout for awaiting a search of /proc. The search may be blocked on a kernel lock that the waiting request
 // holds.
 constexpr Duration kLongestWait = 1s;
+// A search that takes longer than this finds nothing, and releases nothing.
+constexpr Duration kLongestSearch = 30s;
 // A process is assumed to create its bind mount or O_PATH descriptor within this time after it looks the file up.
 constexpr Duration kPinFollows = 10ms;
 // When more opens than this are pending, AwaitKept returns without waiting for its file to be opened. Otherwise its
@@ -41,6 +44,35 @@ Duration ThreadTime() {
   timespec time{};
   clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
   return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+}
+
+struct PinSearch {
+  std::string device;
+  Scope scope;
+  std::vector<uint32_t> suspects, holders;
+  bool own_table;
+};
+struct FoundPins {
+  std::vector<FilePin> bound, described;
+  Duration work{};
+};
+
+FoundPins FindPins(const PinSearch& search) {
+  FoundPins found;
+  RunWithoutDescriptors([&] {
+    const bool all = search.scope == Scope::kAll;
+    const std::vector<std::string> processes = all ? Processes() : InProc(search.suspects);
+    found.bound = FindBoundFiles(search.device, processes, search.own_table);
+    found.described = FindPathDescriptors(search.device, all ? processes : InProc(search.holders), Descriptors::kAll);
+    // For the processes that are merely suspected of having an O_PATH descriptor, check just the lowest descriptor
+    // numbers, so that one process with many descriptors can't use up the search's CPU budget.
+    if (search.scope == Scope::kSuspects) {
+      std::ranges::copy(FindPathDescriptors(search.device, processes, Descriptors::kLowest),
+                        std::back_inserter(found.described));
+    }
+    found.work = ThreadTime();
+  });
+  return found;
 }
 
 }  // namespace
@@ -101,28 +133,18 @@ Task<void> PinnedFiles::Search() {
 Task<void> PinnedFiles::SearchOnce() {
   const Scope scope = suspects_.Affordable(Now());
   const uint32_t newest = scope >= Scope::kSuspects ? NewestProcessId() : 0;
-  const std::vector<std::string> suspects = InProc(suspects_.Of(scope, newest, Now()));
-  const std::vector<std::string> holders = InProc(suspects_.Of(Scope::kHolders, newest, Now()));
+  const std::vector<uint32_t> suspects = suspects_.Of(scope, newest, Now());
+  const std::vector<uint32_t> holders = suspects_.Of(Scope::kHolders, newest, Now());
   const bool own_table = std::exchange(table_changed_, false) || scope == Scope::kAll;
   std::unordered_set<InodeId> missed;
   if (scope == Scope::kAll) {
     for (const auto& [file, target] : kept_) missed.insert(file);
   }
-  std::vector<FilePin> bound, described;
-  Duration work{};
-  const auto find = [&] {
-    const std::vector<std::string> processes = scope == Scope::kAll ? Processes() : suspects;
-    bound = FindBoundFiles(fs_.device(), processes, own_table);
-    described = FindPathDescriptors(fs_.device(), scope == Scope::kAll ? processes : holders, Descriptors::kAll);
-    // For the processes that are merely suspected of having an O_PATH descriptor, check just the lowest descriptor
-    // numbers, so that one process with many descriptors can't use up the search's CPU budget.
-    if (scope == Scope::kSuspects) {
-      std::ranges::copy(FindPathDescriptors(fs_.device(), suspects, Descriptors::kLowest),
-                        std::back_inserter(described));
-    }
-    work = ThreadTime();
-  };
-  co_await fs_.caches().OnThread([&find] { RunWithoutDescriptors(find); });
+  const PinSearch search{fs_.device(), scope, suspects, holders, own_table};
+  const std::optional<FoundPins> found = co_await fs_.processes().Ask(
+      std::optional<FoundPins>(), [search] { return FindPins(search); }, kLongestSearch);
+  if (!found) co_return;
+  const auto& [bound, described, work] = *found;
   for (const std::vector<FilePin>* pins : {&bound, &described}) {
     for (const FilePin& pin : *pins) {
       missed.erase(pin.file);
@@ -139,7 +161,9 @@ Task<void> PinnedFiles::SearchOnce() {
 // Opens the file that a bind mount or O_PATH descriptor refers to, and returns an empty string. For a symbolic link,
 // opens nothing and returns its target.
 Task<Result<std::string>> PinnedFiles::Open(FilePin pin) {
-  std::vector<client::Cred> creds = StandInsFor(ReadCredOf(pin.holder).value_or(client::Cred()), pin.owner, pin.group);
+  const client::Cred holder = co_await fs_.processes().Ask(
+      client::Cred(), [process = pin.holder] { return ReadCredOf(process).value_or(client::Cred()); });
+  std::vector<client::Cred> creds = StandInsFor(holder, pin.owner, pin.group);
   Result<std::string> target;
   if (!pin.is_link) {
     CO_TRY(co_await fs_.KeepOpen(NumberOf(pin.file), pin.file, std::move(creds)));

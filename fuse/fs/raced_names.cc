@@ -66,7 +66,9 @@ Task<Result<client::Attr>> RacedNames::Lookup(const client::Cred& cred, InodeId 
   walker.found = attr ? attr->inode : InodeId();
   walker.parent = parent;
   walker.name = name;
-  if (moved && thread != 0 && MayBeRenaming(thread)) co_return Fail(ErrorCode::kStale, "it was renamed meanwhile");
+  if (!moved || thread == 0) co_return attr;
+  const SystemCall call = co_await fs_.processes().CallOf(thread);
+  if (!call.known() || call.IsRename()) co_return Fail(ErrorCode::kStale, "it was renamed meanwhile");
   co_return attr;
 }
 

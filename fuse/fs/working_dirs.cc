@@ -13,12 +13,14 @@
 #include "fuse/fs/call.h"
 #include "fuse/fs/mount_fs.h"
 #include "fuse/mounting/mount_table.h"
+#include "fuse/proc/files.h"
 
 namespace shoal::fuse {
 namespace {
 
 // Checks of the working directories are limited by a token bucket: a burst of a hundred, then five a second.
 constexpr Duration kCheckEvery = 200ms, kCheckBurst = 100 * kCheckEvery, kLeastPause = 1ms;
+constexpr Duration kListWithin = 30s;  // the time limit for finding the working directories of all processes
 constexpr Duration kFirstLaterCheck = 250ms, kLastLaterCheck = 2s;
 
 void LookUpFrom(const std::string& directory, const std::string& path) {
@@ -28,6 +30,21 @@ void LookUpFrom(const std::string& directory, const std::string& path) {
   // arguments from /proc (PathWalks), and would mistake a call with identical ones for a retry of the previous call.
   static std::atomic<long> serial;
   const Descriptor found(static_cast<int>(syscall(__NR_openat2, from.get(), path.c_str(), &how, sizeof how, ++serial)));
+}
+
+std::vector<WorkingDirs::Use> UsesOf(const std::string& device) {
+  std::vector<WorkingDirs::Use> uses;
+  std::set<std::pair<uint64_t, uint32_t>> seen;  // (directory inode, uid) pairs already in `uses`
+  for (const std::string& process : Processes()) {
+    const std::string link = process + "/cwd";
+    struct statx st {};
+    if (statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &st) != 0) continue;
+    if (DeviceOf(st) != device) continue;
+    std::optional<client::Cred> user = ReadCredOf(ParsePid(process));
+    if (user && seen.emplace(st.stx_ino, user->uid).second)
+      uses.push_back({link, InodeId(st.stx_ino), std::move(*user)});
+  }
+  return uses;
 }
 
 }  // namespace
@@ -55,29 +72,14 @@ void WorkingDirs::Stop() {
 
 Task<void> WorkingDirs::Join() { co_await tasks_.Join(); }
 
-std::vector<WorkingDirs::Use> WorkingDirs::UsesOf(const std::string& device) {
-  std::vector<Use> uses;
-  std::set<std::pair<uint64_t, uint32_t>> seen;  // (directory inode, uid) pairs already in `uses`
-  for (const std::string& process : Processes()) {
-    const std::string link = process + "/cwd";
-    struct statx st {};
-    if (statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &st) != 0) continue;
-    if (DeviceOf(st) != device) continue;
-    std::optional<client::Cred> user = ReadCredOf(PidOf(process));
-    if (user && seen.emplace(st.stx_ino, user->uid).second)
-      uses.push_back({link, InodeId(st.stx_ino), std::move(*user)});
-  }
-  return uses;
-}
-
 Task<void> WorkingDirs::Run() {
   while (!stopping_ && (recalled_ || later_checks_ > 0)) {
     idle_ = !recalled_;
     if (idle_) co_await Pause(--later_checks_ > 0 ? kFirstLaterCheck : kLastLaterCheck);
     idle_ = recalled_ = false;
     if (stopping_) break;
-    std::vector<Use> uses;
-    co_await fs_.caches().OnThread([&uses, this] { uses = UsesOf(fs_.device()); });
+    const std::vector<Use> uses = co_await fs_.processes().Ask(
+        std::vector<Use>(), [device = fs_.device()] { return UsesOf(device); }, kListWithin);
     for (const Use& use : uses) co_await Follow(use);
     const SteadyTime now = std::chrono::steady_clock::now();
     next_check_ = std::max(next_check_, now - kCheckBurst) + kCheckEvery;

@@ -42,13 +42,14 @@ class WorkingDirs {
 
   OwnWalk& walk() { return walk_; }
 
- private:
+  // A process's working directory in this mount.
   struct Use {
     std::string link;  // "/proc/PID/cwd"
     InodeId directory;
     client::Cred user;
   };
-  static std::vector<Use> UsesOf(const std::string& device);
+
+ private:
   Task<void> Run();
   Task<void> Pause(Duration length);
   Task<void> Follow(Use use);

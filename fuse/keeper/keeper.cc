@@ -19,6 +19,7 @@
 namespace shoal::fuse {
 namespace {
 constexpr int kLookAtWorkerMs = 250;
+constexpr Duration kLongestStandstill = 60s;
 }  // namespace
 
 Status Keeper::Run(Inheritance inheritance) {
@@ -27,11 +28,13 @@ Status Keeper::Run(Inheritance inheritance) {
   TRY(inheritance.fds.empty() ? MountAnew() : Inherit(std::move(inheritance)));
   on_usable_(std::move(to_attach_));
   while (!result_) {
+    const SteadyTime before = std::chrono::steady_clock::now();
     Wait();
+    const Duration waited = std::chrono::steady_clock::now() - before;
     OnSignals();
     const bool dead = worker_->IsDead();  // check before reading, or the worker's final messages could be missed
     while (const std::optional<Message> message = worker_->channel().Receive()) Hear(*message);
-    if (dead && !result_) Restart();
+    if (!result_ && (dead || StandsStill(waited))) Restart();
     Accept();
     for (Peer& peer : peers_) Serve(peer);
     std::erase_if(peers_, [](const Channel& peer) { return !peer; });
@@ -104,7 +107,18 @@ void Keeper::Wait() {
   poll(wanted.data(), wanted.size(), by_device_ ? kLookAtWorkerMs : listen_again_ms_);
 }
 
+// Returns whether the worker's event loop has stood still for too long, given that the keeper has just `watched` it.
+// Time for which the keeper did not run either, as in a frozen container, does not count.
+bool Keeper::StandsStill(Duration watched) {
+  Duration& silence = worker_->silence();
+  silence += std::min<Duration>(watched, std::chrono::milliseconds(2 * kLookAtWorkerMs));
+  if (fds_.empty() || silence < kLongestStandstill) return false;
+  LogError("{}: the mount's process {} has stood still for a minute", options_.mountpoint, worker_->pid());
+  return true;
+}
+
 void Keeper::Hear(const Message& message) {
+  if (message.word == word::kAlive) worker_->silence() = {};
   if (message.word == word::kEnded) result_ = DecodeStatus(message.text);
   if (message.word != word::kEnding) return;
   Accept();

@@ -52,6 +52,7 @@ class Keeper {
   Status Announce();
   void Wait();
   void Hear(const Message& message);
+  bool StandsStill(Duration watched);
   void Accept();
   void Serve(Peer& peer);
   void Finish();

@@ -38,7 +38,7 @@ constexpr Duration kNothingToWriteTimeout = 2s;
 constexpr Duration kParentCheck = 200ms;  // interval for checking that the mount command is still waiting
 constexpr Duration kMountedCheck = 5ms;   // interval for polling whether a mount has been attached
 constexpr Duration kLookAround = 10s;     // interval for checking which mounts this process serves
-constexpr Duration kLookAtKey = 1s;
+constexpr Duration kTick = 1s;
 constexpr size_t kMaxNamed = 3;
 
 client::ClientOptions EngineOptions(const MountOptions& options) {
@@ -429,7 +429,7 @@ void MountProcess::OnUsable() {
   if (!device_.empty()) ListenForUnmounts();
   if (succeeds_) {
     keeper_.Send(word::kServing, device_);
-    KeepKeySaved();
+    Tick();
     if (sharing_) LookAround();
     if (engine_->HasUnsynced()) fs_->sync_hook().Changed();
     tasks_.Spawn(ProbeAnyMount());
@@ -442,7 +442,7 @@ void MountProcess::OnUsable() {
       SendAttachment(copies ? whole_.get() : session_->fd(), place);
     }
     handover_.Publish(*fs_, *session_, sharing_ != nullptr);
-    KeepKeySaved();
+    Tick();
   }
   CheckParent();
   if (!sharing_) return;
@@ -450,9 +450,11 @@ void MountProcess::OnUsable() {
                   [this] { look_timer_ = loop_.RunAfter(1s, [this] { LookAround(); }); });
 }
 
-void MountProcess::KeepKeySaved() {
+// Tells the keeper that the event loop runs, and saves the key in use for the next worker. Repeats itself.
+void MountProcess::Tick() {
+  keeper_.Send(word::kAlive);
   handover_.SaveKey(*engine_);
-  key_timer_ = loop_.RunAfter(kLookAtKey, [this] { KeepKeySaved(); });
+  tick_timer_ = loop_.RunAfter(kTick, [this] { Tick(); });
 }
 
 Task<void> MountProcess::ProbeAnyMount() {
@@ -578,7 +580,7 @@ Task<void> MountProcess::Finish() {
   control_timer_.reset();
   ended_ = true;
   http_timer_.reset();
-  key_timer_.reset();
+  tick_timer_.reset();
   probe_timer_.reset();
   if (control_) control_->Release();
   if (result_) keeper_.Send(word::kEnding);

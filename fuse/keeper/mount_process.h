@@ -76,7 +76,7 @@ class MountProcess {
   void StartHttp();
   void OnKeeper();
   Status MakeEngine();
-  void KeepKeySaved();
+  void Tick();
   Task<Status> TakeOver();
   Task<void> Retire();
 
@@ -100,7 +100,7 @@ class MountProcess {
   TaskGroup tasks_;
   HttpServer http_;
   std::vector<Descriptor> leaving_;  // connections of unmount commands that wait for this process to end
-  std::unique_ptr<EventLoop::Timer> parent_timer_, look_timer_, control_timer_, http_timer_, key_timer_, probe_timer_;
+  std::unique_ptr<EventLoop::Timer> parent_timer_, look_timer_, control_timer_, http_timer_, tick_timer_, probe_timer_;
   std::thread unmounter_;
   std::string device_;              // the mount's device number, "MAJOR:MINOR"
   uint64_t told_early_losses_ = 0;  // count of lost asynchronous operations as of the last unmount

@@ -12,7 +12,7 @@
 #include <thread>
 
 #include "common/base/held_file.h"
-#include "fuse/base/creds.h"
+#include "fuse/proc/files.h"
 
 namespace shoal::fuse {
 namespace {

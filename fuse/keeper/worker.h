@@ -27,6 +27,8 @@ class Worker {
 
   pid_t pid() const { return pid_; }
   Channel& channel() { return channel_; }
+  // How long the keeper has been watching the worker without hearing word::kAlive.
+  Duration& silence() { return silence_; }
   // Polls whether the worker has died. No event reports that reliably: a thread that is invalidating the kernel's pages
   // survives any signal until the next worker answers the requests that it waits for, and keeps the process and its
   // descriptors alive.
@@ -38,6 +40,7 @@ class Worker {
  private:
   pid_t pid_;
   Channel channel_;
+  Duration silence_{};
   bool ended_ = false;
   std::optional<int> status_;
 };

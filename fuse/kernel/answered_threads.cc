@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "fuse/base/creds.h"
+#include "fuse/proc/files.h"
 
 namespace shoal::fuse {
 namespace {
@@ -19,12 +19,19 @@ constexpr Duration kSweepEvery = 20ms;
 // not to have processed the reply yet.
 constexpr Duration kPageLockHeld = 1s;
 
-// Returns whether the thread sleeps on a page lock. Such a thread may not have finished its read: after its READ is
-// answered, it waits for the page's lock, which an invalidation may have taken first. It then still uses the
-// invalidated page (filemap_read_folio in Linux's mm/filemap.c).
-bool WaitsForPage(uint32_t thread) {
-  const std::string place = ReadProc(thread, "wchan");
-  return place.contains("folio_wait") || place.contains("wait_on_page");
+// A thread that is not runnable has processed its reply, unless it sleeps on a page lock. After its READ is answered, a
+// thread waits for the page's lock, which an invalidation may have taken first. It then still uses the invalidated page
+// (filemap_read_folio in Linux's mm/filemap.c).
+AnsweredThreads::Sights Look(AnsweredThreads::Sights sights) {
+  for (AnsweredThreads::Sight& sight : sights) {
+    sight.run_time = RunTime(sight.thread);
+    if (!sight.run_time && sight.may_wait_for_page) {
+      sight.blocked = WaitsForPage(sight.thread);
+      if (!sight.blocked) sight.run_time = RunTime(sight.thread);  // it may just have woken from that wait
+    }
+    sight.sleeps = !sight.run_time;
+  }
+  return sights;
 }
 
 }  // namespace
@@ -32,12 +39,14 @@ bool WaitsForPage(uint32_t thread) {
 void AnsweredThreads::Add(uint32_t thread, InodeId directory, Duration timeout) {
   Answer& answer = answers_[thread];
   answer = {directory, {}, std::max(answer.timeout, timeout), std::chrono::steady_clock::now(), std::nullopt};
+  answer.number = ++replies_;
   if (!sweep_) sweep_ = loop_.RunAfter(kSweepEvery, [this] { Sweep(); });
 }
 
 void AnsweredThreads::AddPage(uint32_t thread, InodeId file) {
   if (!answers_.contains(thread)) Add(thread, InodeId(), {});
   answers_[thread].file = file;
+  answers_[thread].number = ++replies_;
 }
 
 void AnsweredThreads::Follow(InodeId from, InodeId to) {
@@ -50,16 +59,24 @@ bool AnsweredThreads::AnyIn(InodeId directory) const {
   return std::ranges::any_of(answers_, [directory](const auto& one) { return one.second.IsIn(directory); });
 }
 
-bool AnsweredThreads::HasRun(uint32_t thread, Answer& answer) {
-  const std::optional<uint64_t> now = RunTime(thread);
+template <typename Which>
+AnsweredThreads::Sights AnsweredThreads::Unseen(Which which) const {
+  const SteadyTime now = std::chrono::steady_clock::now();
+  Sights sights;
+  for (const auto& [thread, answer] : answers_) {
+    if (which(answer)) sights.push_back({thread, answer.number, answer.file && now - answer.at < kPageLockHeld});
+  }
+  return sights;
+}
+
+bool AnsweredThreads::HasRun(const Sight& sight, Answer& answer) {
   const Duration since = std::chrono::steady_clock::now() - answer.at;
-  answer.blocked = !now && answer.file && since < kPageLockHeld && WaitsForPage(thread);
-  // A thread that is not runnable has processed its reply, unless it waits for a page lock. After a reply about a file,
-  // read its state again, as it may just have woken from that wait.
-  if (!now) return !answer.blocked && !(answer.file && RunTime(thread));
-  if (!answer.run_time) answer.run_time = now;
-  return *now >= *answer.run_time + (answer.file ? kPageRunNs : kRunNs) ||
-         since > (*now == 0 ? kRunUncounted : kStarved);
+  answer.blocked = sight.blocked;
+  if (sight.sleeps) return !sight.blocked;
+  if (!sight.run_time) return since > kStarved;
+  if (!answer.run_time) answer.run_time = sight.run_time;
+  return *sight.run_time >= *answer.run_time + (answer.file ? kPageRunNs : kRunNs) ||
+         since > (*sight.run_time == 0 ? kRunUncounted : kStarved);
 }
 
 void AnsweredThreads::Settle(uint32_t thread) {
@@ -71,13 +88,12 @@ void AnsweredThreads::Settle(uint32_t thread) {
   answers_.erase(found);
 }
 
-template <typename Which>
-void AnsweredThreads::SettleThoseThatRan(Which which) {
-  std::vector<uint32_t> ran;
-  for (auto& [thread, answer] : answers_) {
-    if (which(answer) && HasRun(thread, answer)) ran.push_back(thread);
+void AnsweredThreads::SettleThoseThatRan(const Sights& sights) {
+  for (const Sight& sight : sights) {
+    const auto found = answers_.find(sight.thread);
+    if (found != answers_.end() && found->second.number == sight.number && HasRun(sight, found->second))
+      Settle(sight.thread);
   }
-  for (const uint32_t thread : ran) Settle(thread);
 }
 
 // Periodically removes from `answers_` the threads that have run since their FUSE reply. The mount counts the cache
@@ -85,17 +101,24 @@ void AnsweredThreads::SettleThoseThatRan(Which which) {
 // lease recall, which might then have to wait for the whole timeout.
 void AnsweredThreads::Sweep() {
   const SteadyTime before = std::chrono::steady_clock::now() - kSweepEvery;
-  SettleThoseThatRan([before](const Answer& answer) { return answer.at <= before; });
-  sweep_ = answers_.empty() ? nullptr : loop_.RunAfter(kSweepEvery, [this] { Sweep(); });
+  const auto settle = [this](const Sights& sights) {
+    SettleThoseThatRan(sights);
+    sweep_ = answers_.empty() ? nullptr : loop_.RunAfter(kSweepEvery, [this] { Sweep(); });
+  };
+  const Sights unseen = Unseen([before](const Answer& answer) { return answer.at <= before; });
+  if (unseen.empty()) settle(unseen);
+  else
+    reader_.AskThen(
+        unseen, [unseen] { return Look(unseen); }, settle);
 }
 
 Task<void> AnsweredThreads::Await(InodeId inode, SteadyTime until, Blocked blocked) {
   const auto counts = [inode, until](const Answer& answer) { return answer.IsIn(inode) && answer.at <= until; };
-  for (;;) {
-    SettleThoseThatRan(counts);
-    const auto is_awaited = [&](const auto& one) {
-      return counts(one.second) && (blocked == Blocked::kAwaited || !one.second.blocked);
-    };
+  const auto is_awaited = [&](const auto& one) {
+    return counts(one.second) && (blocked == Blocked::kAwaited || !one.second.blocked);
+  };
+  for (Sights unseen = Unseen(counts); !unseen.empty(); unseen = Unseen(counts)) {
+    SettleThoseThatRan(co_await reader_.Ask(unseen, [unseen] { return Look(unseen); }));
     if (std::ranges::none_of(answers_, is_awaited)) co_return;
     co_await loop_.Sleep(1ms);
   }

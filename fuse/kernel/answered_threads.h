@@ -11,6 +11,7 @@
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
 #include "common/rpc/rpc.h"
+#include "fuse/proc/reader.h"
 #include "fuse/state/cached_names.h"
 
 namespace shoal::fuse {
@@ -21,7 +22,8 @@ namespace shoal::fuse {
 // mount's event loop.
 class AnsweredThreads {
  public:
-  AnsweredThreads(EventLoop& loop, CachedNames& names) : loop_(loop), names_(names) {}
+  AnsweredThreads(EventLoop& loop, ProcessReader& reader, CachedNames& names)
+      : loop_(loop), reader_(reader), names_(names) {}
 
   // Records that `thread` is about to get a reply with names in `directory` or with its permissions. The kernel may
   // cache the names for at most `timeout`.
@@ -44,6 +46,16 @@ class AnsweredThreads {
   // again, and so has applied that reply to the kernel's caches. Gives up on a thread 10 s after its reply.
   Task<void> Await(InodeId inode, SteadyTime until = SteadyTime::max(), Blocked blocked = Blocked::kSkipped);
 
+  // What /proc has shown of a thread after the reply `number`. By default it is runnable, and has not run.
+  struct Sight {
+    uint32_t thread = 0;
+    uint64_t number = 0;
+    bool may_wait_for_page = false;
+    bool sleeps = false, blocked = false;
+    std::optional<uint64_t> run_time;  // its CPU time in ns, if it was seen runnable
+  };
+  using Sights = std::vector<Sight>;
+
  private:
   struct Answer {
     bool IsIn(InodeId one) const { return one == directory || one == file || std::ranges::count(moved_to, one) > 0; }
@@ -55,16 +67,20 @@ class AnsweredThreads {
     std::optional<uint64_t> run_time;  // the thread's CPU time in ns when it was first seen runnable
     InodeId file{};
     bool blocked = false;  // the thread sleeps on a page lock; it is waited for again once it wakes
+    uint64_t number = 0;   // of the thread's latest reply
   };
-  static bool HasRun(uint32_t thread, Answer& answer);
-  void Settle(uint32_t thread);
   template <typename Which>
-  void SettleThoseThatRan(Which which);
+  Sights Unseen(Which which) const;
+  static bool HasRun(const Sight& sight, Answer& answer);
+  void SettleThoseThatRan(const Sights& sights);
+  void Settle(uint32_t thread);
   void Sweep();
 
   EventLoop& loop_;
+  ProcessReader& reader_;
   CachedNames& names_;
   std::unordered_map<uint32_t, Answer> answers_;  // by thread
+  uint64_t replies_ = 0;
   std::unique_ptr<EventLoop::Timer> sweep_;
 };
 

@@ -33,22 +33,23 @@ DirectoryMoves::Step DirectoryMoves::Plan(uint64_t directory, uint64_t parent, c
 
 // Returns whether the kernel has a chance to get the locks for moving a directory's dentry to a new parent. It only
 // try-locks the old parent and the mutex for cross-directory renames (__d_unalias() in Linux's fs/dcache.c), so the
-// move fails during any such rename, including one by `thread`. No move is needed if nothing in the directory is in
-// use: the kernel then forgets the directory together with its old name.
-bool DirectoryMoves::MayGetLocks(uint32_t thread) const {
-  return !renames_.any() && !calls_.may_be_renaming(thread) && walks_.StateOf(thread) != PathWalks::State::kRefused;
+// move fails during any such rename, including the walker's own. If the walker's call is unknown, the move is tried,
+// and the repeated walk shows whether it has failed. No move is needed if nothing in the directory is in use: the
+// kernel then forgets the directory together with its old name.
+bool DirectoryMoves::MayGetLocks(const Walker& walker) const {
+  return !renames_.any() && !walker.call.IsRename() && walks_.StateOf(walker) != PathWalks::State::kRefused;
 }
 
-DirectoryMoves::Step DirectoryMoves::AfterDrop(uint32_t thread, const Notification& drop) const {
-  return drop.done && !renames_.any() && HasAttemptLeft(thread) ? Step::kTry : Step::kRefused;
+DirectoryMoves::Step DirectoryMoves::AfterDrop(const Walker& walker, const Notification& drop) const {
+  return drop.done && !renames_.any() && HasAttemptLeft(walker) ? Step::kTry : Step::kRefused;
 }
 
 // Returns whether the thread's path walk can afford a failed directory move. The kernel retries a walk only once after
 // ESTALE, so the walk's previous move, of any directory, must be known to have worked.
-bool DirectoryMoves::HasAttemptLeft(uint32_t thread) const {
-  const PathWalks::State state = walks_.StateOf(thread);
+bool DirectoryMoves::HasAttemptLeft(const Walker& walker) const {
+  const PathWalks::State state = walks_.StateOf(walker);
   if (state != PathWalks::State::kTried) return state == PathWalks::State::kNew;
-  const Dentry* last = Find(walks_.LastMet(thread));
+  const Dentry* last = Find(walks_.LastMet(walker.thread));
   return last && (!last->moving || (kernel_.expires_names && last->probe && HasFoundName(*last->probe)));
 }
 
@@ -67,22 +68,23 @@ std::string DirectoryMoves::ProbeName(uint64_t directory) const {
 // successful move, it only revalidates the name, without that lock. So the move has worked if the invalidation `probe`
 // got the parent's lock. Calls like mkdir hold that lock in both cases; for them, the invalidation that was sent right
 // after the move (Dentry::probe) decides.
-DirectoryMoves::Step DirectoryMoves::AfterProbe(uint64_t directory, uint32_t thread, bool repeated,
+DirectoryMoves::Step DirectoryMoves::AfterProbe(uint64_t directory, const Walker& walker, bool repeated,
                                                 const Notification& probe) const {
   const Dentry* dentry = Find(directory);
   if (!dentry || !dentry->moving) return Step::kNone;
   if (!dentry->probe) {
-    const bool same_attempt = walks_.StateOf(thread) == PathWalks::State::kTried && walks_.LastMet(thread) == directory;
-    return same_attempt || HasAttemptLeft(thread) ? Step::kTry : Step::kRefused;
+    const bool same_attempt =
+        walks_.StateOf(walker) == PathWalks::State::kTried && walks_.LastMet(walker.thread) == directory;
+    return same_attempt || HasAttemptLeft(walker) ? Step::kTry : Step::kRefused;
   }
   if (kernel_.expires_names ? HasFoundName(probe) || HasFoundName(*dentry->probe) : probe.done) return Step::kNone;
   return repeated ? Step::kRefused : Step::kTry;
 }
 
 DirectoryMoves::Step DirectoryMoves::Conclude(Step step, uint64_t directory, uint64_t parent, const std::string& name,
-                                              uint32_t thread) {
+                                              const Walker& walker) {
   if (!Find(directory)) step = Step::kNone;
-  if (step != Step::kNone) walks_.Meets(thread, directory);
+  if (step != Step::kNone) walks_.Meets(walker, directory);
   if (step == Step::kRefused) {
     walks_.Refused(directory);
     Declined(directory);

@@ -44,26 +44,26 @@ class DirectoryMoves {
   };
 
   // `kernel` must outlive this object.
-  DirectoryMoves(Ledger& ledger, const KernelTraits& kernel, SystemCalls calls = {})
-      : ledger_(ledger), kernel_(kernel), calls_(calls), walks_(calls), dead_(ledger, RecordKind::kDead) {}
+  DirectoryMoves(Ledger& ledger, const KernelTraits& kernel)
+      : ledger_(ledger), kernel_(kernel), dead_(ledger, RecordKind::kDead) {}
   void Inherit();
 
   // Returns the first step to take before answering a lookup of `name` in `parent` with `directory`.
   Step Plan(uint64_t directory, uint64_t parent, const std::string& name) const;
-  bool MayGetLocks(uint32_t thread) const;
-  Step AfterDrop(uint32_t thread, const Notification& drop) const;
+  bool MayGetLocks(const Walker& walker) const;
+  Step AfterDrop(const Walker& walker, const Notification& drop) const;
   Step AfterForget(uint64_t directory) const { return Find(directory) ? Step::kRefused : Step::kTry; }
   // Returns the name to invalidate in the directory's parent, to test whether the kernel has moved the directory there.
   std::string ProbeName(uint64_t directory) const;
-  bool IsRepeated(uint32_t thread) const { return walks_.StateOf(thread) != PathWalks::State::kNew; }
+  bool IsRepeated(const Walker& walker) const { return walks_.StateOf(walker) != PathWalks::State::kNew; }
   // Returns the next step once the invalidation `probe` has tested whether the kernel has moved the directory.
   // `repeated` says that the kernel is retrying this path walk: pass what IsRepeated returned before the probe was
   // sent.
-  Step AfterProbe(uint64_t directory, uint32_t thread, bool repeated, const Notification& probe) const;
+  Step AfterProbe(uint64_t directory, const Walker& walker, bool repeated, const Notification& probe) const;
   // Records the outcome of a lookup that found `directory`. `step` must be kNone, kTry or kRefused. Returns `step`, or
   // kNone if the kernel does not have the directory cached. After kTry, the caller sends an invalidation that tests
   // whether the kernel has moved the directory, and passes it to Follow.
-  Step Conclude(Step step, uint64_t directory, uint64_t parent, const std::string& name, uint32_t thread);
+  Step Conclude(Step step, uint64_t directory, uint64_t parent, const std::string& name, const Walker& walker);
   void Follow(uint64_t directory, NotificationPtr probe) { dentries_.at(directory).probe = std::move(probe); }
   // Records the directory's parent and name for a readdir answer, which can't wait for the kernel to move a directory.
   // Returns false if the kernel has it cached under another parent or has removed it, so that it needs a lookup.
@@ -91,11 +91,10 @@ class DirectoryMoves {
   std::string NameOf(uint64_t directory) const { return Find(directory) ? Find(directory)->name : std::string(); }
 
  private:
-  bool HasAttemptLeft(uint32_t thread) const;
+  bool HasAttemptLeft(const Walker& walker) const;
 
   Ledger& ledger_;
   const KernelTraits& kernel_;
-  SystemCalls calls_;
   PathWalks walks_;
   std::unordered_map<uint64_t, Dentry> dentries_;
   SavedSet dead_;

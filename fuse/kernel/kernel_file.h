@@ -93,7 +93,6 @@ struct KernelFile {
     // Ids of the processes that have released a lock on the file while no other client had it open. Before another
     // client may read the file, the mount checks whether they have it mapped. 0 stands for any process.
     std::vector<uint32_t> releasers;
-    uint32_t last_thread = 0;  // the thread that was last recorded in `releasers`
   };
 
   // State of SizeFollower, which tells the kernel when other mounts change the file's size. kNo: it does not watch this

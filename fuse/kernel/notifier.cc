@@ -11,7 +11,7 @@
 #include <thread>
 
 #include "common/os/system_calls.h"
-#include "fuse/base/creds.h"
+#include "fuse/proc/own_threads.h"
 
 namespace shoal::fuse {
 namespace {

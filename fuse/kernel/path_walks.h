@@ -3,21 +3,20 @@
 
 #include <chrono>
 #include <cstdint>
-#include <string>
 #include <unordered_map>
 
-#include "fuse/base/creds.h"
+#include "fuse/proc/system_call.h"
 
 namespace shoal::fuse {
 
-// The functions that find out which system call a thread is in. Tests replace them.
-struct SystemCalls {
-  std::string (*read)(uint32_t thread) = ReadSystemCall;
-  bool (*may_be_renaming)(uint32_t thread) = MayBeRenaming;
+// A thread that waits for a lookup, and the system call in which it does. A plain value.
+struct Walker {
+  uint32_t thread = 0;
+  SystemCall call;
 };
 
 // Remembers the system calls whose path walk has reached a directory that another mount moved. A thread's later lookup
-// counts as part of the same call if it comes within kLongest and the call has the same arguments. Owner:
+// counts as part of the same call if it comes within kLongest and the call may have the same arguments. Owner:
 // DirectoryMoves; on the mount's loop.
 class PathWalks {
  public:
@@ -27,20 +26,15 @@ class PathWalks {
     kRefused,  // the kernel could not move a dentry, so the walk may have used up its one retry
   };
 
-  explicit PathWalks(SystemCalls calls) : calls_(calls) {}
-
-  // StateOf returns the state of the system call in which `thread` is blocked. Meets records that this call has reached
-  // a moved directory.
-  State StateOf(uint32_t thread) const {
-    const auto walk = walks_.find(thread);
+  // StateOf returns the state of the walker's system call. Meets records that this call has reached a moved directory.
+  State StateOf(const Walker& walker) const {
+    const auto walk = walks_.find(walker.thread);
     if (walk == walks_.end() || walk->second.IsOver()) return State::kNew;
-    const std::string call = calls_.read(thread);
-    const bool unknown = call.starts_with("running") || walk->second.call.starts_with("running");
-    return unknown || call == walk->second.call ? walk->second.state : State::kNew;
+    return walker.call.MayBe(walk->second.call) ? walk->second.state : State::kNew;
   }
-  void Meets(uint32_t thread, uint64_t directory) {
+  void Meets(const Walker& walker, uint64_t directory) {
     std::erase_if(walks_, [](const auto& one) { return one.second.IsOver(); });
-    walks_[thread] = {calls_.read(thread), directory, State::kTried, std::chrono::steady_clock::now()};
+    walks_[walker.thread] = {walker.call, directory, State::kTried, std::chrono::steady_clock::now()};
   }
   // Returns the moved directory that the thread's path walk reached last. Requires that its state is not kNew.
   uint64_t LastMet(uint32_t thread) const { return walks_.at(thread).directory; }
@@ -55,13 +49,12 @@ class PathWalks {
   static constexpr auto kLongest = std::chrono::seconds(10);
 
   struct Walk {
-    std::string call;
+    SystemCall call;
     uint64_t directory = 0;
     State state = State::kNew;
     std::chrono::steady_clock::time_point at;
     bool IsOver() const { return std::chrono::steady_clock::now() - at > kLongest; }
   };
-  SystemCalls calls_;
   std::unordered_map<uint32_t, Walk> walks_;  // by thread
 };
 

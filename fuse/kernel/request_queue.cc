@@ -36,6 +36,11 @@ void RequestQueue::MarkerCame(uint64_t number) {
   changed_.WakeAll();
 }
 
+void RequestQueue::Dispatched(uint64_t held) {
+  held_.erase(held);
+  changed_.WakeAll();
+}
+
 void RequestQueue::Stop() {
   stopped_ = true;
   changed_.WakeAll();
@@ -48,6 +53,8 @@ Task<void> RequestQueue::PassMarker(uint64_t node) {
   const uint64_t marker = sent_ = std::max(sent_ + 1, now);
   if (!notifier_.SendMarker(node, marker)) co_return;
   while (came_ < marker && !stopped_) co_await changed_.Wait();
+  const uint64_t last = last_held_;
+  while (!held_.empty() && *held_.begin() <= last && !stopped_) co_await changed_.Wait();
 }
 
 // The kernel delays background requests only while max_background others are unanswered. So send a marker through the

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 
 #include "common/base/event_loop.h"
@@ -30,6 +31,9 @@ class RequestQueue {
   // request, and Ended when it has answered one.
   void Began(uint32_t opcode) { begun_ += MayBeBackground(opcode) ? 1 : 0; }
   void Ended(uint32_t opcode) { ended_ += MayBeBackground(opcode) ? 1 : 0; }
+  // A request that the mount holds back counts as not yet read: call Hold for it, and pass the result to Dispatched.
+  uint64_t Hold() { return *held_.insert(++last_held_).first; }
+  void Dispatched(uint64_t held);
   // Records that the mount has read the FUSE_NOTIFY_REPLY with this number, which Drain uses as a marker in the queue.
   void MarkerCame(uint64_t number);
 
@@ -49,6 +53,8 @@ class RequestQueue {
   Notifier& notifier_;
   uint64_t begun_ = 0, ended_ = 0;
   uint64_t sent_ = 0, came_ = 0;  // numbers of the last marker sent and the last marker received
+  std::set<uint64_t> held_;
+  uint64_t last_held_ = 0;
   int draining_ = 0;
   bool stopped_ = false;
   WaitList changed_;

@@ -15,6 +15,7 @@
 #include <utility>
 
 #include "fuse/mounting/mount_table.h"
+#include "fuse/proc/files.h"
 
 namespace shoal::fuse {
 namespace {
@@ -24,7 +25,7 @@ void AddIfFile(const std::string& process, const std::string& path, int flags, c
   struct statx st {};
   if (statx(AT_FDCWD, path.c_str(), flags | AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, STATX_BASIC_STATS, &st) != 0) return;
   if ((S_ISREG(st.stx_mode) || S_ISLNK(st.stx_mode)) && DeviceOf(st) == device)
-    pins->push_back({InodeId(st.stx_ino), st.stx_uid, st.stx_gid, PidOf(process), S_ISLNK(st.stx_mode)});
+    pins->push_back({InodeId(st.stx_ino), st.stx_uid, st.stx_gid, ParsePid(process), S_ISLNK(st.stx_mode)});
 }
 
 // Returns whether the entry `number` in a /proc/PID/fd directory is an O_PATH descriptor. The link's permission bits

@@ -16,8 +16,8 @@
 
 #include "fuse/base/channel.h"
 #include "fuse/base/control.h"
-#include "fuse/base/creds.h"
 #include "fuse/mounting/mount_api.h"
+#include "fuse/proc/files.h"
 
 extern char** environ;
 
@@ -78,19 +78,6 @@ bool FileSystemWatch::IsMounted() const {
   struct stat held {
   }, now{};
   return fstat(entry_.get(), &held) == 0 && stat(path_.c_str(), &now) == 0 && held.st_ino == now.st_ino;
-}
-
-std::vector<std::string> Processes() {
-  std::vector<std::string> processes;
-  std::error_code ignore;
-  for (const auto& entry : std::filesystem::directory_iterator("/proc", ignore)) {
-    if (std::isdigit(entry.path().filename().c_str()[0]) != 0) processes.push_back(entry.path());
-  }
-  return processes;
-}
-
-uint32_t PidOf(const std::string& process) {
-  return static_cast<uint32_t>(std::strtoul(process.c_str() + process.rfind('/') + 1, nullptr, 10));
 }
 
 bool IsDeadMount(const std::string& path) {
@@ -184,7 +171,7 @@ std::vector<MountUser> UsersOfMount(const MountEntry& mount) {
     return target == mount.mountpoint || target.starts_with(prefix);
   };
   for (const fs::path process : Processes()) {
-    const int pid = static_cast<int>(PidOf(process));
+    const int pid = static_cast<int>(ParsePid(process));
     if (pid == getpid()) continue;
     bool directory = inside(process / "cwd");
     bool more = inside(process / "root") || inside(process / "exe");

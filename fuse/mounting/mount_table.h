@@ -31,11 +31,6 @@ class FileSystemWatch {
   Descriptor entry_;
 };
 
-// "/proc/PID" of each process.
-std::vector<std::string> Processes();
-// The number in one of those.
-uint32_t PidOf(const std::string& process);
-
 // Whether the mount's server has died (ENOTCONN).
 bool IsDeadMount(const std::string& path);
 // The path without symlinks, relative parts and doubled slashes; its last component need not answer.

@@ -10,6 +10,7 @@
 #include "common/cluster/acl.h"
 #include "fuse/fs/convert.h"
 #include "fuse/ops/ops.h"
+#include "fuse/proc/files.h"
 
 namespace shoal::fuse {
 namespace {
@@ -47,16 +48,22 @@ client::Attr AttrAboveTop() {
 // and fuse_do_truncate in Linux's fs/fuse/file.c). That looks like ftruncate(2) by the writing thread, and would cut
 // off what other clients have appended since. The kernel ignores the answer. A real ftruncate that is mistaken for this
 // gets EINTR, and works when retried.
-bool IsOldSize(MountFs& fs, FileHandle& file, uint32_t thread) {
-  if (file.failed_by != thread && std::ranges::find(file.writing, thread) == file.writing.end()) return false;
+Task<bool> IsOldSize(MountFs& fs, FileHandle& file, uint32_t thread) {
+  if (file.failed_by != thread && std::ranges::find(file.writing, thread) == file.writing.end()) co_return false;
   file.failed_by.reset();
-  return !fs.engine().HeldSince(file.inode(), file.leases) && !IsTruncating(thread);
+  if (fs.engine().HeldSince(file.inode(), file.leases)) co_return false;
+  const SystemCall made = co_await fs.processes().CallOf(thread);
+  co_return !made.Is(SYS_ftruncate);
 }
 
 Op Setattr(MountFs& fs, Call call, InodeId inode, client::AttrChange change, FileHandle* file) {
   call.Arm();
   std::optional<Using<FileHandle>> use;
   if (file) use.emplace(fs, file);
+  if (file && change.size && co_await IsOldSize(fs, *file, call.thread())) {
+    call.Error(EINTR);
+    co_return;
+  }
   client::Handle* handle = file ? file->handle.get() : nullptr;
   // Deal with a queued access time update first: send it now, unless this change sets the access time itself. Sent
   // later, it could undo this change, or be undone by it.
@@ -85,6 +92,14 @@ Op Access(MountFs& fs, Call call, InodeId inode, int mask) {
 
 Op Statfs(MountFs& fs, Call call, InodeId inode) {
   call.Arm();
+  // Fail statfs(2) for umount(8). If it succeeded, umount would take the type for plain "fuse" and skip the helper
+  // umount.fuse.shoal, which waits for the flush (lookup_umount_fs_by_statfs() in util-linux's
+  // libmount/src/context_umount.c).
+  const uint32_t thread = call.thread();
+  if (co_await fs.processes().Ask(false, [thread] { return ReadProc(thread, "comm") == "umount\n"; })) {
+    call.Error(EOPNOTSUPP);
+    co_return;
+  }
   auto stat = co_await fs.engine().StatFs(call.cred(), inode);
   if (stat) call.StatFs(*stat);
   else call.Fail(stat.error());
@@ -164,9 +179,7 @@ void SetattrHandler(fuse_req_t req, fuse_ino_t node, struct stat* attr, int to_s
   MountFs& fs = FsOf(req);
   client::AttrChange change = ToAttrChange(*attr, to_set, fs.wire().KillSuidSgid());
   if (info && change.size) NoteUser(*FileOf(req, info), req);
-  Call call(fs, req);
-  if (info && change.size && IsOldSize(fs, *FileOf(req, info), call.thread())) return void(call.Error(EINTR));
-  Setattr(fs, std::move(call), fs.InodeOf(node), change, info ? FileOf(req, info) : nullptr);
+  Setattr(fs, Call(fs, req), fs.InodeOf(node), change, info ? FileOf(req, info) : nullptr);
 }
 
 void AccessHandler(fuse_req_t req, fuse_ino_t node, int mask) {
@@ -176,12 +189,7 @@ void AccessHandler(fuse_req_t req, fuse_ino_t node, int mask) {
 
 void StatfsHandler(fuse_req_t req, fuse_ino_t node) {
   MountFs& fs = FsOf(req);
-  Call call(fs, req);
-  // Fail statfs(2) for umount(8). If it succeeded, umount would take the type for plain "fuse" and skip the helper
-  // umount.fuse.shoal, which waits for the flush (lookup_umount_fs_by_statfs() in util-linux's
-  // libmount/src/context_umount.c).
-  if (ReadProcStatus(call.thread()).starts_with("Name:\tumount\n")) return void(call.Error(EOPNOTSUPP));
-  Statfs(fs, std::move(call), fs.InodeOf(node));
+  Statfs(fs, Call(fs, req), fs.InodeOf(node));
 }
 
 void GetxattrHandler(fuse_req_t req, fuse_ino_t node, const char* name, size_t size) {

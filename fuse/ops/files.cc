@@ -59,7 +59,7 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
   SetCaching(fs, *file, info);
   file->kernel->directory = parent;
   const bool named = (info.flags & O_TMPFILE) != O_TMPFILE;
-  if (named) fs.companions().Opened(*file, call.thread());
+  if (named) fs.companions().Opened(*file, call.process());
   if (named) co_await fs.SyncNames(call.cred(), parent);
   if (!opened->created) co_await fs.files().Prepare(&opened->attr, call.thread(), KernelFiles::Use::kForced);
   if (!call.Create(opened->attr, named ? lease.MayBeCached(name, call.thread()) : Duration(), &info))
@@ -88,7 +88,7 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
       LogWarning("inode {}: clearing set-id bits after O_TRUNC failed: {}", inode.value, ToString(attr.error()));
   }
   SetCaching(fs, *file, info);
-  fs.companions().Opened(*file, call.thread());
+  fs.companions().Opened(*file, call.process());
   if (fs.caches().IsOutdated(inode)) co_await fs.caches().DropOutdated(inode);
   if (!(info.flags & O_TRUNC)) co_await RenewCaches(fs, *file, opened->attr);
   if (info.flags & O_TRUNC) {
@@ -189,7 +189,7 @@ Op FinishWrite(MountFs& fs, Call call, FileHandle* file, FileChange change, Resu
 Op Flush(MountFs& fs, Call call, FileHandle* file, uint64_t owner) {
   Using<FileHandle> use(fs, file);
   call.Arm();
-  CredPtr cred = call.cred_ptr();
+  const CredPtr cred = call.cred_ptr();
   Status status = co_await fs.engine().Flush(*file->handle);
   if (fs.engine().HoldsLocks(file->inode(), owner, false)) {
     co_await UnlockAll(fs, cred, file, owner, false);

@@ -8,7 +8,7 @@
 #include "common/os/descriptor.h"
 #include "common/os/mount_info.h"
 #include "common/os/system_calls.h"
-#include "fuse/base/creds.h"
+#include "fuse/proc/files.h"
 
 namespace shoal::fuse {
 namespace {
@@ -47,17 +47,29 @@ Result<LentPlace> PlaceOfDescriptor(uint32_t thread, int descriptor, const std::
   return LentPlace{InodeId(st.stx_ino), mount->options.starts_with("rw")};
 }
 
+struct Borrower {
+  client::Cred cred;
+  LentPlace place;
+};
+
+Result<Borrower> ReadBorrower(const client::Cred& caller, int directory, const std::string& device) {
+  // Read the caller's groups from /proc again, as cached groups could be those of an earlier process.
+  const client::Cred cred = ReadCred(caller.uid, caller.gid, caller.thread);
+  if (!cred.thread || IsSandboxed(cred.thread)) return NoLoan("the command runs as root, or in a sandbox");
+  TRY_ASSIGN(const LentPlace place, PlaceOfDescriptor(cred.thread, directory, device));
+  return Borrower{cred, place};
+}
+
 }  // namespace
 
 Task<Result<std::string>> LendKeyTo(MountFs& fs, client::Cred caller, int directory) {
-  // Read the caller's groups from /proc again, as cached groups could be those of an earlier process.
-  caller = ReadCred(caller.uid, caller.gid, caller.process);
-  if (!caller.process || IsSandboxed(caller.process)) co_return NoLoan("the command runs as root, or in a sandbox");
-  Result<LentPlace> place;
-  co_await fs.caches().OnThread([&] { place = PlaceOfDescriptor(caller.process, directory, fs.device()); });
-  CO_TRY(place);
-  if (fs.engine().OriginOf(place->directory).snapshot) co_return NoLoan("it shows a snapshot");
-  co_return co_await fs.engine().LendKey(caller, place->directory, fs.options().read_only || !place->writable);
+  const Result<Borrower> unknown = NoLoan("it can't look into the command's process");
+  CO_TRY_ASSIGN(const Borrower found, co_await fs.processes().Ask(unknown, [caller, directory, device = fs.device()] {
+    return ReadBorrower(caller, directory, device);
+  }));
+  if (fs.engine().OriginOf(found.place.directory).snapshot) co_return NoLoan("it shows a snapshot");
+  const bool read_only = fs.options().read_only || !found.place.writable;
+  co_return co_await fs.engine().LendKey(found.cred, found.place.directory, read_only);
 }
 
 }  // namespace shoal::fuse

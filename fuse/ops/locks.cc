@@ -8,7 +8,6 @@
 
 #include "client/state/inode_state.h"
 #include "common/base/log.h"
-#include "common/os/threads.h"
 #include "fuse/fs/convert.h"
 #include "fuse/ops/ops.h"
 
@@ -55,7 +54,7 @@ Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock,
   const bool was_exclusive = HoldsExclusive(fs, *file, owner, flock);
   Status status;
   if (Releases(fs, *file, owner, flock, range))
-    status = co_await fs.mappings().BeforeRelease(*file, call.thread(), was_exclusive);
+    status = co_await fs.mappings().BeforeRelease(*file, *cred, was_exclusive);
   // The wait may have been cancelled meanwhile. The engine can't notice that, since it has not been given `wait_id`
   // yet.
   if (status && wait_id != 0 && (call.interrupted() || !fs.lock_waits().Has(wait_id)))
@@ -86,10 +85,9 @@ Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock,
 Op Unlock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock, client::LockRange range) {
   Using<FileHandle> use(fs, file);
   const CredPtr cred = call.cred_ptr();
-  const uint32_t thread = call.thread();
   call.Arm();
   const bool exclusive = HoldsExclusive(fs, *file, owner, flock);
-  const Status stored = co_await fs.mappings().BeforeRelease(*file, thread, exclusive);
+  const Status stored = co_await fs.mappings().BeforeRelease(*file, *cred, exclusive);
   const Status unlocked = co_await fs.engine().Unlock(*cred, file->inode(), owner, flock, range);
   call.Answer(stored ? unlocked : stored);
 }
@@ -104,12 +102,9 @@ uint32_t ProcessOfFlock(const Wire& wire) {
 
 void NoteUser(FileHandle& file, fuse_req_t req) {
   client::LockUsers& users = file.handle->state()->lock_users;
-  // Finding a thread's process costs a read of /proc. Skip it unless the file's locks require it, or if a lock request
-  // through this handle has already named the process.
+  // A lock request through this handle has already named the process.
   if (!users.TellsProcessesApart() || !file.lock_owners.empty()) return;
-  const auto thread = static_cast<uint32_t>(fuse_req_ctx(req)->pid);
-  if (thread != 0 && std::exchange(file.used_by, thread) != thread)
-    users.UsedBy(file.handle->number(), ProcessOf(thread));
+  if (const uint32_t process = FsOf(req).wire().caller->process) users.UsedBy(file.handle->number(), process);
 }
 
 void GetlkHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, struct flock* lock) {
@@ -124,7 +119,6 @@ void SetlkHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info, struct flock
   FileHandle* file = FileOf(req, info);
   if (lock->l_type == F_UNLCK) return void(Unlock(fs, std::move(call), file, info->lock_owner, false, range));
   file->handle->state()->lock_users.UsedBy(file->handle->number(), range.pid);
-  file->used_by = 0;
   fs.AddLockOwner(*file, info->lock_owner);
   SetLock(fs, std::move(call), file, info->lock_owner, false, range, sleep ? fs.lock_waits().Begin() : 0);
 }

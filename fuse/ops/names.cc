@@ -127,7 +127,7 @@ Op Unlink(MountFs& fs, Call call, InodeId parent, std::string name) {
   call.Arm();
   co_await fs.pins().Refresh();
   client::Cred cred = call.cred();
-  const Result<bool> locked = fs.companions().GuardsRemoval(parent, call.thread());
+  const Result<bool> locked = fs.companions().GuardsRemoval(parent, call.process());
   if (!locked) {
     call.Fail(locked.error());
     co_return;
@@ -165,7 +165,7 @@ Task<Result<client::Engine::Renamed>> GuardedRename(MountFs& fs, Call& call, Ino
                                                     InodeId new_parent, const std::string& new_name, uint32_t flags) {
   client::Cred cred = call.cred();
   const bool replaces = !(flags & RENAME_NOREPLACE);
-  const Result<bool> locked = replaces ? fs.companions().GuardsReplacement(new_parent, call.thread()) : false;
+  const Result<bool> locked = replaces ? fs.companions().GuardsReplacement(new_parent, call.process()) : false;
   if (!locked && (flags & RENAME_EXCHANGE)) co_return Fail(locked.error());
   if (!locked) flags |= RENAME_NOREPLACE;
   cred.under_lock = locked.value_or(false);

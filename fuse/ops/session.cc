@@ -242,19 +242,26 @@ Status FuseSession::RepeatRequests() {
   return {};
 }
 
-void FuseSession::Process(const fuse_buf& request) {
+void FuseSession::Process() {
   if (fs_.wire().opcode() == FUSE_NOTIFY_REPLY) fs_.queue().MarkerCame(fs_.wire().unique);
-  else fuse_session_process_buf(session_, &request);
+  else held_.Admit();
+}
+
+void FuseSession::Handle() {
+  if (ended_) return;  // the request was held until its handles were gone
+  Wire& wire = fs_.wire();
+  fuse_buf request{};  // NOLINT(bugprone-invalid-enum-default-initialization): no flag is set
+  request.size = wire.size;
+  request.mem = wire.buffer.mutable_data();
+  fuse_session_process_buf(session_, &request);
 }
 
 void FuseSession::Dispatch(Buffer request, bool repeated) {
   Wire& wire = fs_.wire();
   wire.buffer.swap(request);
-  fuse_buf bytes{};  // NOLINT(bugprone-invalid-enum-default-initialization): no flag is set
-  bytes.size = wire.size = wire.buffer.size();
-  bytes.mem = wire.buffer.mutable_data();
-  Translate(fs_, static_cast<fuse_in_header*>(bytes.mem), repeated);
-  Process(bytes);
+  wire.size = wire.buffer.size();
+  Translate(fs_, reinterpret_cast<fuse_in_header*>(wire.buffer.mutable_data()), repeated);
+  Process();
   wire.buffer.swap(request);
 }
 
@@ -290,7 +297,7 @@ bool FuseSession::Serve() {
       const uint32_t writer = static_cast<const fuse_in_header*>(request.mem)->pid;
       in_batches_ = std::exchange(last_writer_, writer) != writer;
     }
-    Process(request);
+    Process();
     if (wire.ready && !ready_told_) OnAgreed();
     if (fuse_session_exited(session_)) {
       End();

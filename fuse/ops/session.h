@@ -9,8 +9,8 @@
 #include "common/os/descriptor.h"
 #include "fuse/fs/mount_fs.h"
 #include "fuse/kernel/request_reader.h"
+#include "fuse/ops/held_requests.h"
 
-struct fuse_buf;
 struct fuse_session;
 
 namespace shoal::fuse {
@@ -46,7 +46,8 @@ class FuseSession {
   bool Serve();
 
  private:
-  void Process(const fuse_buf& request);
+  void Process();
+  void Handle();
   void Dispatch(Buffer request, bool repeated);
   void OnAgreed();
   bool ServeBatch();
@@ -54,6 +55,7 @@ class FuseSession {
 
   MountFs& fs_;
   RequestReader reader_;
+  HeldRequests held_{fs_, [this] { Handle(); }};
   bool in_batches_ = false;   // large writes are coming
   uint32_t last_writer_ = 0;  // the thread of the last large write
   fuse_session* session_ = nullptr;

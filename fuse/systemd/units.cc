@@ -12,7 +12,7 @@
 #include <thread>
 
 #include "common/base/printable.h"
-#include "fuse/base/creds.h"
+#include "fuse/proc/files.h"
 #include "fuse/systemd/bus.h"
 
 namespace shoal::fuse {

@@ -3,6 +3,7 @@
 
  - every *_test.cc and *_fuzz.cc stands in the CMakeLists.txt of its folder, and so does every other .cc;
  - the subfolders include each other only in the order that docs/internals/architecture.md gives;
+ - the mount's event loop does not read other processes' files in /proc;
  - no source file passes 1000 lines;
  - no two fault points have the same name;
  - every class and struct declared at namespace scope in a header has a contract comment right above it;
@@ -16,6 +17,7 @@ import sys
 from pathlib import Path
 
 import folder_order
+import process_reads
 
 FOLDERS = ("common", "metaserver", "chunkserver", "client", "fuse", "tools", "tests")
 SOURCES = (".h", ".cc", ".proto", ".py", ".sh")
@@ -161,6 +163,7 @@ def c_interface(root):
 
 def breaches(root):
     yield from folder_order.breaches(Path(root))
+    yield from process_reads.breaches(Path(root))
     yield from fault_points(root)
     yield from c_interface(root)
     yield from dead_references(root)

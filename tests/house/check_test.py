@@ -46,6 +46,16 @@ class CheckTest(unittest.TestCase):
         self.assertIn("A has no contract", found[0])
         self.assertIn("D has no contract", found[1])
 
+    def test_a_read_of_another_process_on_the_loop_is_found(self):
+        header = "std::string ReadProc(uint32_t pid);\nbool ParseKill(std::string_view status);\n"
+        source = ("bool IsBusy(uint32_t pid) { return ParseKill(ReadProc(pid)); }\n"
+                  "Task<bool> Fs::Asks(uint32_t pid) {\n  co_return co_await reader.Ask(false, [pid] { return IsBusy(pid); });\n}\n"
+                  "bool Fs::Parses(std::string text) { return ParseKill(text); }\n"
+                  "bool Fs::Reads(uint32_t pid) {\n  return IsBusy(pid);\n}\n"
+                  'void Opens(MountFs& fs) {\n  open("/proc/1/maps");\n}\n')
+        found = self.breaches(fuse__proc__files_dot_h=header, fuse__fs__a_dot_cc=source, fuse__CMakeLists_dot_txt="fs/a.cc")
+        self.assertEqual(["Fs::Reads", "Opens"], [one.split()[1] for one in found])
+
     def test_two_fault_points_of_one_name_are_found(self):
         found = self.breaches(common__a_dot_h='FAULT_POINT("a:b");', common__b_dot_h='FAULT_POINT("a:b");')
         self.assertEqual(1, len(found), found)

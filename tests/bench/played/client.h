@@ -58,7 +58,7 @@ class PlayedClient final : client::SessionListener {
   void AmendOutdated(pb::Method, google::protobuf::MessageLite&) override {}
   void FillKeepAlive(pb::KeepAliveRequest&) override;
   void HearKeepAlive(const pb::KeepAliveResponse&) override {}
-  std::shared_ptr<const client::Cred> RenewCredentials(const client::Cred&) override { return nullptr; }
+  Task<std::shared_ptr<const client::Cred>> RenewCredentials(const client::Cred&) override { co_return nullptr; }
 
   EventLoop& loop_;
   const client::ClientOptions options_;

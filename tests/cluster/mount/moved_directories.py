@@ -112,6 +112,12 @@ class NoExpiry(CachedNames):
     left_out = "mount:expiry"
 
 
+class HiddenCalls(CachedNames):
+    """Runs the tests as under Yama, where an ordinary user's mount can't see in which system call a thread is."""
+
+    left_out = "mount:syscall"
+
+
 class NoNames(CachedNames):
     """Runs the tests without cached names, which is how the Kubernetes (CSI) driver mounts."""
 

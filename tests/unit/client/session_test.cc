@@ -126,9 +126,10 @@ TEST(ClientSession, WhatIsRefusedIsAskedOnceMoreIfTheCallerHasChanged) {
   now->privileges = std::make_shared<Privileges>(Privileges{.capabilities = 2});
   int renewals = 0;
   c.client_loop.Sync([&] { c.engine = std::make_unique<Engine>(c.client_loop, c.options, c.metrics); });
+  const auto answer = [](std::shared_ptr<const Cred> cred) -> Task<std::shared_ptr<const Cred>> { co_return cred; };
   c.engine->OnRefused([&](const Cred& refused) {
     ++renewals;
-    return refused.groups.empty() ? now : nullptr;
+    return answer(refused.groups.empty() ? now : nullptr);
   });
   ASSERT_TRUE(c.Run(c.engine->Start()));
   std::vector<pb::Caller> callers;

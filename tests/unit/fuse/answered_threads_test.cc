@@ -15,7 +15,8 @@ TEST(AnsweredThreads, CountAlsoWhereARenameHasTakenTheirName) {
   loop.Sync([&] {
     Ledger ledger(NewMemory());
     CachedNames names(ledger);
-    AnsweredThreads threads(loop, names);
+    ProcessReader reader(loop);
+    AnsweredThreads threads(loop, reader, names);
     threads.Add(kThread, kFrom, 1h);
     EXPECT_FALSE(threads.AnyIn(kTo));
     threads.Follow(kFrom, kTo);

@@ -7,15 +7,15 @@
 namespace shoal::fuse {
 namespace {
 
+SystemCall CallTo(long number) { return SystemCall(std::to_string(number) + " 0x1 0x2"); }
+
 // The kernel has cached /from/dir and /to, and another mount has moved /from/dir to /to/dir.
 class DirectoryMovesTest : public testing::Test {
  protected:
   using Step = DirectoryMoves::Step;
   static constexpr uint64_t kTop = 1, kFrom = 10, kTo = 20, kDir = 30, kOther = 40;
-  static constexpr uint32_t kWalker = 7, kSecondWalker = 8, kRenamer = 9;
+  const Walker kWalker{7, CallTo(SYS_statx)}, kSecondWalker{8, CallTo(SYS_statx)}, kRenamer{9, CallTo(SYS_renameat2)};
   static constexpr Notification kWaiting{}, kFound{.done = true}, kMissing{.done = true, .known = false};
-  static constexpr SystemCalls kCalls{.read = [](uint32_t) { return std::string("stat"); },
-                                      .may_be_renaming = [](uint32_t thread) { return thread == kRenamer; }};
 
   DirectoryMovesTest() {
     moves_.Placed(kFrom, kTop, "from");
@@ -28,14 +28,14 @@ class DirectoryMovesTest : public testing::Test {
     ASSERT_EQ(moves_.Conclude(Step::kTry, kDir, kTo, "dir", kWalker), Step::kTry);
     moves_.Follow(kDir, std::make_shared<Notification>(probe));
   }
-  Step Probe(uint32_t thread, const Notification& probe) {
+  Step Probe(const Walker& walker, const Notification& probe) {
     EXPECT_EQ(moves_.Plan(kDir, kTo, "dir"), Step::kProbe);
-    return moves_.AfterProbe(kDir, thread, moves_.IsRepeated(thread), probe);
+    return moves_.AfterProbe(kDir, walker, moves_.IsRepeated(walker), probe);
   }
 
   Ledger ledger_{NewMemory()};
   KernelTraits kernel_{.expires_names = true};
-  DirectoryMoves moves_{ledger_, kernel_, kCalls};
+  DirectoryMoves moves_{ledger_, kernel_};
 };
 
 TEST_F(DirectoryMovesTest, NothingMovesForANewDirectoryOrWithinItsParent) {
@@ -62,6 +62,14 @@ TEST_F(DirectoryMovesTest, ARenameHoldsTheLockThatAMoveNeeds) {
   EXPECT_FALSE(moves_.MayGetLocks(kWalker));
   EXPECT_EQ(moves_.AfterDrop(kWalker, kFound), Step::kRefused);
   EXPECT_EQ(moves_.AfterForget(kDir), Step::kRefused);
+}
+
+TEST_F(DirectoryMovesTest, AWalkerWhoseCallIsUnknownTriesOnce) {
+  const Walker hidden{.thread = kWalker.thread};
+  EXPECT_TRUE(moves_.MayGetLocks(hidden));
+  EXPECT_EQ(moves_.AfterDrop(hidden, kFound), Step::kTry);
+  Try(kMissing);
+  EXPECT_EQ(Probe(hidden, kMissing), Step::kRefused);
 }
 
 TEST_F(DirectoryMovesTest, AForgottenDirectoryNeedsNoMove) {
@@ -144,7 +152,7 @@ TEST_F(DirectoryMovesTest, TheNextWorkerKnowsPlacesAndDeadDirectories) {
   moves_.Renamed(kDir, kTo, "moved");
   moves_.Died(kFrom);
   const std::unique_ptr<Ledger> left = LeftBy(ledger_);
-  DirectoryMoves next(*left, kernel_, kCalls);
+  DirectoryMoves next(*left, kernel_);
   next.Inherit();
   EXPECT_EQ(next.LineOf(kDir), (std::vector{kDir, kTo, kTop}));
   EXPECT_EQ(next.NameOf(kDir), "moved");

@@ -15,7 +15,7 @@
 
 #include "common/os/descriptor.h"
 #include "common/os/system_calls.h"
-#include "fuse/base/creds.h"
+#include "fuse/proc/files.h"
 #include "tests/support/eventually.h"
 
 namespace shoal::fuse {

@@ -1,0 +1,49 @@
+// SystemCall: the system call in which a thread is blocked.
+#pragma once
+
+#include <sys/syscall.h>
+
+#include <charconv>
+#include <string>
+#include <utility>
+
+namespace shoal::fuse {
+
+// A system call and its arguments, as /proc/PID/syscall shows them. It is often unknown: for a thread in another pid
+// namespace, for another user's, and under Yama for every thread, unless the mount is root's. So it can only be a hint,
+// and an unknown call is none of the kinds below. A plain value.
+class SystemCall {
+ public:
+  SystemCall() = default;
+  explicit SystemCall(std::string text) : text_(std::move(text)) {}
+
+  bool known() const { return !text_.empty(); }
+  const std::string& text() const { return text_; }
+  // Returns whether the two may be one call: their arguments are equal, or one of them is unknown.
+  bool MayBe(const SystemCall& other) const { return !known() || !other.known() || text_ == other.text_; }
+
+  bool IsRename() const {
+#ifdef SYS_rename
+    if (Is(SYS_rename)) return true;
+#endif
+    return Is(SYS_renameat) || Is(SYS_renameat2);
+  }
+  bool IsLink() const {
+#ifdef SYS_link
+    if (Is(SYS_link)) return true;
+#endif
+    return Is(SYS_linkat);
+  }
+  bool IsStat() const { return Is(SYS_fstat) || Is(SYS_newfstatat) || Is(SYS_statx); }
+
+  bool Is(long wanted) const {
+    long number = -1;
+    std::from_chars(text_.data(), text_.data() + text_.size(), number);
+    return number == wanted;
+  }
+
+ private:
+  std::string text_;
+};
+
+}  // namespace shoal::fuse
