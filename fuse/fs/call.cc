@@ -13,6 +13,11 @@
 
 namespace shoal::fuse {
 
+static bool MayBeOfWalk(uint32_t opcode) {
+  return opcode == FUSE_LOOKUP || opcode == FUSE_GETATTR || opcode == FUSE_GETXATTR || opcode == FUSE_READLINK ||
+         opcode == FUSE_ACCESS;
+}
+
 void Op::promise_type::Begin() { fs_.OpBegins(); }
 void Op::promise_type::End() { fs_.OpEnds(); }
 
@@ -26,6 +31,7 @@ Call::Call(MountFs& fs, fuse_req_t req)
       cred_(fs.wire().caller) {
   fs.queue().Began(opcode_);
   fs.caches().Heard(thread());
+  if (!MayBeOfWalk(opcode_)) fs.caches().moves().WalkEnded(thread());
 }
 
 Call::Call(Call&& other) noexcept

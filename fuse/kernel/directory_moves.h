@@ -69,6 +69,8 @@ class DirectoryMoves {
   // Returns false if the kernel has it cached under another parent or has removed it, so that it needs a lookup.
   bool PlacedNow(uint64_t directory, uint64_t parent, const std::string& name);
 
+  void WalkEnded(uint32_t thread) { walks_.Ended(thread); }
+
   // Returns the counter of cross-directory renames in progress. During such a rename, a lookup can't make the kernel
   // move a directory's dentry.
   UnderWay& renames() { return renames_; }

@@ -36,6 +36,10 @@ class PathWalks {
     std::erase_if(walks_, [](const auto& one) { return one.second.IsOver(); });
     walks_[walker.thread] = {walker.call, directory, State::kTried, std::chrono::steady_clock::now()};
   }
+  // Records that `thread` has sent a request that no path walk sends. Thread 0 stands for many, so it proves nothing.
+  void Ended(uint32_t thread) {
+    if (thread != 0 && !walks_.empty()) walks_.erase(thread);
+  }
   // Returns the moved directory that the thread's path walk reached last. Requires that its state is not kNew.
   uint64_t LastMet(uint32_t thread) const { return walks_.at(thread).directory; }
   // Marks as kRefused all path walks whose last moved directory is `directory`.

@@ -70,6 +70,8 @@ TEST_F(DirectoryMovesTest, AWalkerWhoseCallIsUnknownTriesOnce) {
   EXPECT_EQ(moves_.AfterDrop(hidden, kFound), Step::kTry);
   Try(kMissing);
   EXPECT_EQ(Probe(hidden, kMissing), Step::kRefused);
+  moves_.WalkEnded(hidden.thread);
+  EXPECT_FALSE(moves_.IsRepeated(hidden));
 }
 
 TEST_F(DirectoryMovesTest, AForgottenDirectoryNeedsNoMove) {
