@@ -41,7 +41,8 @@ enum class UseReserve {
   // already applied.
   kHalf,
   // All but a sixteenth of the reserve. Used for erasure coding that frees more space than it takes. Half of the
-  // default reserve would be too small for the largest erasure-coded part.
+  // default reserve would be too small for the largest erasure-coded part. Also used for writes that only replace
+  // blocks.
   kMost,
 };
 

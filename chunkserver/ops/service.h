@@ -134,11 +134,14 @@ class Service {
     if (*replica) return {};
     return Fail(ErrorCode::kNoReplica, fmt::format("this server has no replica of chunk {:016x}", named.chunk()));
   }
-  Result<std::shared_ptr<Replica>> TargetOf(const pb::WriteChunkRequest& message, size_t bytes, const Requester& who);
+  Task<UseReserve> ReserveFor(const pb::WriteChunkRequest& message, const WriteOperation& operation, Requester who);
+  Result<std::shared_ptr<Replica>> TargetOf(const pb::WriteChunkRequest& message, size_t bytes, UseReserve reserve,
+                                            const Requester& who);
   Task<Result<WriteOperation>> Receive(const Request* request, pb::WriteChunkRequest* message);
   Task<Result<Buffer>> FetchSource(pb::WriteSource source, uint32_t length, Requester who);
   Task<Status> TakeSource(pb::WriteChunkRequest* message, Buffer* payload, Requester who);
-  Status CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& message, size_t bytes, const Requester& who);
+  Status CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& message, size_t bytes, UseReserve reserve,
+                       const Requester& who);
   // Opens the replica's file if needed. Here and below, `who` is the client whose share of disk time pays for the work.
   Task<Status> EnsureLoaded(std::shared_ptr<Replica> replica, Requester who = Requester());
   struct LocalWrite;

@@ -30,10 +30,6 @@ WriteOperation OperationOf(const pb::WriteChunkRequest& message, const Buffer& p
   return op;
 }
 
-UseReserve ReserveFor(const pb::WriteChunkRequest& message) {
-  return message.number() == 0 ? UseReserve::kNone : UseReserve::kHalf;
-}
-
 Status CheckKind(const pb::WriteChunkRequest& message) {
   if (pb::WriteKind_IsValid(message.kind())) return {};
   return Fail(ErrorCode::kNotSupported, fmt::format("unknown kind of write {}", static_cast<int>(message.kind())));
@@ -174,8 +170,32 @@ struct Service::LocalWrite {
   Completion done;
 };
 
+// A write that only replaces blocks takes no room, so a full disk accepts it. A database's index, which is written
+// through a mapping, depends on that: its program would not notice a refusal. The table is read only if the disk is
+// full.
+Task<UseReserve> Service::ReserveFor(const pb::WriteChunkRequest& message, const WriteOperation& operation,
+                                     Requester who) {
+  const UseReserve usual = message.number() == 0 ? UseReserve::kNone : UseReserve::kHalf;
+  if (message.kind() != pb::WRITE_DATA || operation.ranges.empty()) co_return usual;
+  const std::shared_ptr<Replica> replica = node_.store->Find(ChunkId(message.chunk()), InstanceId(message.instance()));
+  if (!replica || replica->disk.CheckSpace(operation.payload.size(), usual)) co_return usual;
+  const auto first_of = [](ChunkRange range) { return range.offset / kBlockSize; };
+  const auto end_of = [](ChunkRange range) { return (range.offset + range.length + kBlockSize - 1) / kBlockSize; };
+  const uint32_t first = first_of(operation.ranges.front());
+  pb::ReadTableResponse unused;
+  const Result<std::vector<uint64_t>> entries =
+      co_await ReadTableOf(replica, {}, unused, who, first, end_of(operation.ranges.back()) - first);
+  if (!entries) co_return usual;
+  for (const ChunkRange range : operation.ranges) {
+    for (uint32_t block = first_of(range); block < end_of(range); ++block) {
+      if (block - first >= entries->size() || (*entries)[block - first] == 0) co_return usual;
+    }
+  }
+  co_return UseReserve::kMost;
+}
+
 // Asked before the write has a place in the order: a refusal leaves nothing behind.
-Status Service::CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& message, size_t bytes,
+Status Service::CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& message, size_t bytes, UseReserve reserve,
                               const Requester& who) {
   if (disk.read_only()) return Fail(ErrorCode::kChainFailed, disk.path() + " is read-only");
   const bool head = message.number() == 0;
@@ -184,11 +204,11 @@ Status Service::CheckCanWrite(const Disk& disk, const pb::WriteChunkRequest& mes
     return Fail(ErrorCode::kOverloaded, "too many writes are waiting");
   }
   // Zeros and truncations give space back.
-  return message.kind() == pb::WRITE_DATA ? disk.CheckSpace(bytes, ReserveFor(message)) : Status();
+  return message.kind() == pb::WRITE_DATA ? disk.CheckSpace(bytes, reserve) : Status();
 }
 
 Result<std::shared_ptr<Replica>> Service::TargetOf(const pb::WriteChunkRequest& message, size_t bytes,
-                                                   const Requester& who) {
+                                                   UseReserve reserve, const Requester& who) {
   ChunkId chunk{message.chunk()};
   InstanceId instance{message.instance()};
   std::shared_ptr<Replica> replica = node_.store->Find(chunk, instance);
@@ -196,9 +216,9 @@ Result<std::shared_ptr<Replica>> Service::TargetOf(const pb::WriteChunkRequest& 
     return Fail(ErrorCode::kNoReplica, fmt::format("this server has no replica of chunk {:016x}", chunk.value));
   Disk* disk = replica ? &replica->disk : nullptr;
   if (!disk) {
-    TRY_ASSIGN(disk, node_.store->ChooseDisk(bytes, ReserveFor(message)));
+    TRY_ASSIGN(disk, node_.store->ChooseDisk(bytes, reserve));
   }
-  TRY(CheckCanWrite(*disk, message, bytes, who));
+  TRY(CheckCanWrite(*disk, message, bytes, reserve, who));
   if (replica && message.kind() == pb::WRITE_DATA) {
     TRY(disk->CheckInodeFor(*replica));
   }
@@ -348,7 +368,8 @@ Task<void> Service::WriteChunk(Request request) {
   const bool head = message.number() == 0;
   LocalWrite local(loop_);
   local.requester = RequesterOf(*request.connection(), message.origin());
-  auto target = TargetOf(message, operation.payload.size(), local.requester);
+  const UseReserve reserve = co_await ReserveFor(message, operation, local.requester);
+  auto target = TargetOf(message, operation.payload.size(), reserve, local.requester);
   if (target) local.replica = std::move(*target);
   if (!target) ok = Fail(std::move(target).error());
   const int64_t counted = ok && head ? static_cast<int64_t>(operation.payload.size()) : 0;
