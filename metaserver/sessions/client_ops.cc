@@ -173,6 +173,7 @@ Task<Result<TxnId>> ClientOps::Evict(CallInfo info, const pb::EvictRequest& requ
                  .text = fmt::format("session {:x} is being evicted: {}", id.value, session->name),
                  .session = id,
                  .by = AuthorOf(info)});
+  locks_.Forfeit(id);
   sessions_.Evict(id, "an operator has evicted it");
   for (; session; session = sessions_.Find(id)) {
     if (driver_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");

@@ -15,6 +15,8 @@ namespace {
 
 // How often a request checks for its cancellation while it waits for delegated or reclaimed locks.
 constexpr Duration kLookForCancel = 500ms;
+// The most files whose locks may be retaken. Most clients whose session ends have died, and never come back for them.
+constexpr size_t kMaxVacated = 100'000;
 
 Result<LockRange> SpanOf(const pb::LockRange& range) {
   LockRange span;
@@ -119,6 +121,7 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
   if (response.keep()) {
     response.set_renewable(true);
     keepers_[inode] = session;
+    vacated_.erase(inode);
     sessions_.Find(session)->ends_after = Now() + kLockDelegationTerm;
   }
   co_return TxnId();
@@ -189,6 +192,7 @@ Task<Status> LockOps::AwaitTable(SessionId session, InodeId inode, SteadyTime de
   while (is_kept()) {
     CO_TRY(co_await driver_.Execute(recall, CommitLevel::kLogged, deadline));
   }
+  vacated_.erase(inode);  // the caller is about to learn who holds the file's locks
   co_return Status();
 }
 
@@ -232,21 +236,49 @@ void LockOps::EndKeeping(SessionId session) {
   std::erase_if(keepers_, [session](const auto& entry) { return entry.second == session; });
 }
 
-void LockOps::SessionEnded(SessionId session) {
-  EndKeeping(session);
-  table_.ReleaseSession(session);
+void LockOps::Forfeit(SessionId session) {
+  if (const auto found = holders_.find(session); found != holders_.end()) found->second.may_retake = false;
 }
 
-void LockOps::SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed) {
-  if (!resumed) return;
+void LockOps::SessionEnded(SessionId session) {
+  std::map<InodeId, bool> files = table_.ReleaseSession(session);
+  for (const auto& [inode, keeper] : keepers_) {
+    if (keeper == session) files.emplace(inode, false);  // the table may lack the locks that the client has granted
+  }
+  EndKeeping(session);
+  const auto holder = holders_.extract(session);
+  if (!holder) return;
+  if (vacated_.size() >= kMaxVacated) vacated_.clear();
+  for (const auto& [inode, awaited] : files) {
+    if (holder.mapped().may_retake && !awaited) vacated_[inode].insert(holder.mapped().client);
+    else vacated_.erase(inode);
+  }
+}
+
+void LockOps::Retake(SessionId session, const pb::OpenSessionRequest& request, pb::OpenSessionResponse& response) {
+  table_.ReleaseSession(session);  // the client repeats the request if it gets no answer, and may have unlocked since
+  const ClientName& client = holders_.at(session).client;
+  for (const pb::LockOwnerState& lock : request.locks()) {
+    const InodeId inode(lock.inode());
+    const auto found = vacated_.find(inode);
+    const Result<LockRange> span = SpanOf(lock.range());
+    const bool unnoticed = span && found != vacated_.end() && found->second.contains(client);
+    if (!unnoticed || !table_.Reclaim(inode, lock.flock(), {session, lock.owner()}, *span))
+      *response.add_lost_locks() = lock;
+  }
+}
+
+void LockOps::SessionOpened(const Session& opened, const pb::OpenSessionRequest& request,
+                            pb::OpenSessionResponse& response) {
+  const SessionId session = opened.id;
+  holders_.try_emplace(session, Holder{{opened.client_uuid, opened.client_key}});
+  if (!response.resumed()) return Retake(session, request, response);
   table_.DropWaits(session);  // the client resends the lock requests that it still waits for
-  const Session* opened = sessions_.Find(session);
-  if (!opened) return;
   // Don't restore locks already recorded as lost. The client has not learned of the loss yet, and others may have held
   // them since.
   std::set<decltype(KeyOf(pb::LockOwnerState()))> lost;
-  for (const pb::LockOwnerState& lock : opened->lost_locks) lost.insert(KeyOf(lock));
-  const bool limited = opened->rights && (opened->rights->squash() || opened->rights->root());
+  for (const pb::LockOwnerState& lock : opened.lost_locks) lost.insert(KeyOf(lock));
+  const bool limited = opened.rights && (opened.rights->squash() || opened.rights->root());
   std::vector<pb::LockOwnerState> to_check;
   for (const pb::LockOwnerState& lock : request.locks()) {
     if (lost.contains(KeyOf(lock))) continue;
@@ -278,6 +310,7 @@ void LockOps::Lose(SessionId id, const pb::LockOwnerState& lock, const Error& wh
   if (const Result<LockRange> span = SpanOf(lock.range()))
     table_.Unlock(InodeId(lock.inode()), lock.flock(), {id, lock.owner()}, *span);
   if (Session* session = sessions_.Find(id)) session->lost_locks.push_back(lock);
+  Forfeit(id);  // the client may never hear of this loss, and would claim the lock again
 }
 
 Task<void> LockOps::ReclaimPermitted(SessionId session, std::vector<pb::LockOwnerState> locks) {

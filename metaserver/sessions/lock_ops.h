@@ -2,6 +2,7 @@
 #pragma once
 
 #include <set>
+#include <string>
 #include <unordered_map>
 #include <utility>
 #include <vector>
@@ -17,6 +18,7 @@ namespace shoal::meta {
 
 class Leases;
 class Sessions;
+struct Session;
 
 // Handles file lock requests, using a LockTable. After a restart, new locks are granted only when each earlier session
 // has reported its locks or has ended.
@@ -24,6 +26,11 @@ class Sessions;
 // A file's locks may be delegated to a session that has its exclusive lease and is the only one with locks on it. That
 // client, the keeper, then grants them locally (client/cache/locks.h), and the table is outdated. So another session's
 // request first recalls the lease, and the keeper's session is not forcibly ended while it may still grant locks.
+//
+// A client whose session has ended may retake its locks with its next session, on each file whose locks nobody has
+// asked for or tested since. No other program can then have noticed that they were free. A restart forgets which files
+// those are.
+//
 // Namespace thread; owner: Core.
 class LockOps final : public Component, CoreContext {
  public:
@@ -33,7 +40,10 @@ class LockOps final : public Component, CoreContext {
         leases_(leases),
         background_(env_.loop, driver_, [this] { Tick(); }) {}
   void Register() override;
-  void SessionOpened(SessionId session, const pb::OpenSessionRequest& request, bool resumed);
+  // Restores the locks that `request` lists. If it opens a new session, lists in `response` those that are lost.
+  void SessionOpened(const Session& session, const pb::OpenSessionRequest& request, pb::OpenSessionResponse& response);
+  // Makes the end of the session final for its locks: its client won't retake them.
+  void Forfeit(SessionId session);
   void SessionEnded(SessionId session);
   // Ends all delegations of file locks to the session. Its next SessionOpened must then report all its locks.
   void EndKeeping(SessionId session);
@@ -64,6 +74,7 @@ class LockOps final : public Component, CoreContext {
   void Tick();
   bool Reclaiming() const;
   Task<Status> WaitForReclaims(SteadyTime deadline);
+  void Retake(SessionId session, const pb::OpenSessionRequest& request, pb::OpenSessionResponse& response);
   void Reclaim(SessionId session, const pb::LockOwnerState& lock);
   void Lose(SessionId session, const pb::LockOwnerState& lock, const Error& why);
   // Restores those of `locks` that the session's restricted client key allows, and records the others as lost.
@@ -77,6 +88,15 @@ class LockOps final : public Component, CoreContext {
   int checking_ = 0;  // the number of running ReclaimPermitted tasks
   int listing_ = 0;   // the number of running AwaitKeepers calls
   std::unordered_map<InodeId, SessionId> keepers_;
+  // Identifies a client across its sessions: its UUID, and the serial number of its key.
+  using ClientName = std::pair<std::string, uint32_t>;
+  struct Holder {
+    ClientName client;
+    bool may_retake = true;
+  };
+  std::unordered_map<SessionId, Holder> holders_;  // the open sessions
+  // The files whose locks nobody has asked for since these clients lost theirs with a session.
+  std::unordered_map<InodeId, std::set<ClientName>> vacated_;
   // Lock requests, by session and wait id, that have arrived but are not in the table yet.
   std::multiset<std::pair<SessionId, uint64_t>> coming_;
   // Lock requests, by session and wait id, that were cancelled before they reached the table.

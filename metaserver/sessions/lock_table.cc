@@ -67,15 +67,16 @@ Status LockTable::Reclaim(InodeId inode, bool flock, LockOwner owner, const Lock
   return {};
 }
 
-void LockTable::ReleaseSession(SessionId session) {
+std::map<InodeId, bool> LockTable::ReleaseSession(SessionId session) {
   DropWaits(session);
-  if (!lockers_.erase(session)) return;
-  std::vector<InodeId> touched;
+  std::map<InodeId, bool> touched;
+  if (!lockers_.erase(session)) return touched;
   for (auto& [inode, file] : files_) {
     const bool ranges = file.ranges.Drop(session), flocks = file.flocks.Drop(session);
-    if (ranges || flocks) touched.push_back(inode);
+    if (ranges || flocks) touched.emplace(inode, !file.waits.empty());
   }
-  for (InodeId inode : touched) Serve(inode);
+  for (const auto& [inode, awaited] : touched) Serve(inode);
+  return touched;
 }
 
 void LockTable::Clear(InodeId inode) {

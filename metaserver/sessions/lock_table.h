@@ -38,8 +38,9 @@ class LockTable {
   void DropWaits(SessionId session);
   // Ends all waits with kCancelled.
   void CancelAll();
-  // Gives up all that the session holds and waits for.
-  void ReleaseSession(SessionId session);
+  // Gives up all that the session holds and waits for. Returns the files on which it held locks, each with whether
+  // another session was waiting for a lock there.
+  std::map<InodeId, bool> ReleaseSession(SessionId session);
   // A lock that a resumed session says it holds: kExists if another has got it meanwhile.
   Status Reclaim(InodeId inode, bool flock, LockOwner owner, const LockRange& span);
   // Whether no other session holds a lock on the file, and nobody waits for one.

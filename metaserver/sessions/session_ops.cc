@@ -217,7 +217,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   response.set_standbys(primacy_ != nullptr);
   response.set_now_ns(WallClock());
   response.set_machine(MachineId());
-  locks_.SessionOpened(session->id, request, resumed);
+  locks_.SessionOpened(*session, request, response);
   if (rights && rights->root())
     driver_.Spawn(DropForeignClaims({driver_, hand_in_, sessions_, leases_, locks_}, session->id, request));
   mode_.SessionOpened(*session);
