@@ -45,6 +45,7 @@ namespace shoal::client {
 class AccessTimes;
 class Caches;
 class EngineImpl;
+class LockFence;
 struct CacheReport;
 struct CacheRequest;
 struct InodeState;
@@ -339,6 +340,12 @@ class Engine {
   bool HoldsPartOf(InodeId inode, uint64_t owner, bool flock, const LockRange& range) const;
   // Errors: kIo if the handle has lost a lock.
   Status CheckLocks(const Handle& handle);
+  // Tells who stops the programs that have lost an exclusive lock. Before Start; it outlives Stop.
+  void UseFence(LockFence* fence);
+  // The files with writes that other clients can't read yet, each with whoever has last opened it for writing.
+  std::vector<std::pair<InodeId, Cred>> UnstoredFiles() const;
+  // Discards those writes, because a lost lock may have guarded the file. Only during LockFence::LocksLost.
+  void DiscardUnstored(InodeId file);
   // Whether a lock may be released while stores into mappings are still in the kernel. No other client has the file
   // open then, and the engine asks Caches::HasLockedStores before one opens it.
   bool IsSoleUser(const Handle& handle);

@@ -1,6 +1,6 @@
 # The mount: libfuse's low-level API over the client's engine.
 add_library(shoal_fuse STATIC
-  proc/files.cc proc/own_threads.cc proc/reader.cc
+  proc/files.cc proc/lineage.cc proc/mappings.cc proc/own_threads.cc proc/reader.cc
   base/channel.cc base/control.cc base/creds.cc base/mount_options.cc base/unix_socket.cc
   mounting/attach.cc mounting/file_pins.cc mounting/loss_notes.cc mounting/mount_table.cc mounting/remount.cc
   mounting/sharing.cc
@@ -11,7 +11,7 @@ add_library(shoal_fuse STATIC
   kernel/sync_hook.cc
   fs/call.cc fs/convert.cc fs/file_change.cc fs/handles.cc fs/kernel_caches.cc fs/kernel_caches_names.cc
   fs/kernel_files.cc fs/kernel_files_answers.cc fs/kernel_pages.cc fs/kernel_sizes.cc fs/mount_fs.cc
-  fs/closed_locks.cc fs/companions.cc fs/locked_mappings.cc
+  fs/closed_locks.cc fs/companions.cc fs/former_holders.cc fs/locked_mappings.cc
   fs/own_walk.cc fs/pinned_files.cc fs/raced_names.cc fs/size_follower.cc fs/working_dirs.cc
   ops/attr.cc ops/dirs.cc ops/files.cc ops/ioctl.cc ops/locks.cc ops/names.cc ops/ops.cc ops/ranges.cc ops/session.cc
   ops/held_requests.cc ops/key_loan.cc

@@ -378,6 +378,13 @@ void LeaseKeeper::Discard(const StatePtr& state) {
   if (state->HasUnstored() && !core_.stopping) core_.tasks.Spawn(DiscardUnstored(state));
 }
 
+void LeaseKeeper::DiscardPages(const StatePtr& state) {
+  if (!caches_) return;
+  state->lease.Lose(state->attr, false, true);
+  state->lease.DiscardPages();
+  DropCaches(state->inode, false);
+}
+
 Task<void> LeaseKeeper::DiscardUnstored(StatePtr state) {
   LogError("{}: what was written under a lock or lease that is lost now, and not yet stored, is discarded",
            core_.leases.NameOf(state->inode));

@@ -62,6 +62,8 @@ class LeaseKeeper {
   // Discards the file's writes that are not stored yet, because they might overwrite other clients' changes, as after
   // the loss of a lock on the file. If the leases are lost too, call LoseAll first.
   void Discard(const StatePtr& state);
+  // Invalidates the kernel's pages of the file in the background, and refuses the dirty ones.
+  void DiscardPages(const StatePtr& state);
   // Adds this client's leases to the request that opens or resumes its session, so that the metaserver honours them.
   void FillOpen(pb::OpenSessionRequest& request);
 

@@ -2,6 +2,8 @@
 
 #include <sys/stat.h>
 
+#include <utility>
+
 #include "common/base/log.h"
 
 namespace shoal::client {
@@ -17,6 +19,8 @@ constexpr int kOften = 2;
 // The client grants a file's locks locally only while the file has fewer locked ranges than this. The ranges are
 // searched linearly, and are handed back to the metaserver in one message.
 constexpr size_t kMaxKept = 256;
+// A client with more locked ranges than this retakes none in a new session. One answer must list all that are lost.
+constexpr size_t kMaxRetaken = 10'000;
 
 void SetRange(pb::LockRange* to, const LockRange& range) {
   to->set_start(range.start);
@@ -199,7 +203,6 @@ Task<Status> Locks::Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait
   file.used = BootNow();
   Result<pb::SetLockResponse> response = co_await Send(cred, &request, wait);
   --file.under_way;
-  CheckSession();
   if (!response) co_return Fail(std::move(response).error());
   // `alone` says that no other client has the file open. An older metaserver doesn't send it. Then fall back on `keep`,
   // which is weaker: it only shows that no other client has locks on the file.
@@ -353,12 +356,6 @@ void Locks::Tick() {
 
 // ---- the session ----
 
-void Locks::CheckSession() {
-  if (std::exchange(session_, core_.session.id()) == core_.session.id()) return;
-  const LockTable lost = std::exchange(table_, LockTable(core_.journal));
-  Lose(lost, std::exchange(unlocked_early_, {}));
-}
-
 void Locks::Lose(const pb::OpenSessionResponse& response) {
   LockTable lost;
   for (const pb::LockOwnerState& lock : response.lost_locks()) {
@@ -367,9 +364,14 @@ void Locks::Lose(const pb::OpenSessionResponse& response) {
     if (!range.IsValid()) continue;
     lost.Lock(key, range);
   }
+  std::unordered_set<InodeId> unlocked;
+  if (!response.resumed()) unlocked = std::exchange(unlocked_early_, {});
+  for (const auto& [key, ranges] : table_.held()) {
+    if (!lost.Holds(key) && unlocked.erase(key.inode)) unlocked_early_.insert(key.inode);
+  }
   // Record the loss before removing the locks. Otherwise, after a crash in between, the mount's next worker process
   // would find neither the locks nor their loss in the journal.
-  Lose(lost, {});
+  Lose(lost, std::move(unlocked));
   for (const auto& [key, ranges] : lost.held()) {
     for (const LockRange& range : ranges) table_.Unlock(key, range);
   }
@@ -384,8 +386,7 @@ void Locks::Lose(const LockTable& lost, std::unordered_set<InodeId> files) {
     if (!ranges.front().IsWholeFile()) of_ranges.insert(process);
     const StatePtr state = core_.Find(key.inode);
     if (!state) continue;
-    state->lock_users.Lose(key.owner, key.flock, process);
-    if (std::ranges::any_of(ranges, &LockRange::exclusive)) state->lock_users.AddLostWriter(process);
+    state->lock_users.Lose(key.owner, key.flock, ranges);
   }
   for (const auto& [inode, state] : core_.states) {
     if (state->lock_users.LoseCompanionsOf(of_ranges)) files.insert(inode);
@@ -402,8 +403,13 @@ void Locks::Lose(const LockTable& lost, std::unordered_set<InodeId> files) {
 }
 
 void Locks::FillOpen(pb::OpenSessionRequest& request) {
-  CheckSession();
   AddLocks(table_.held(), request);
+  // A process that takes over a mount too late retakes no lock, since it may fail the file's handles (Succession).
+  const bool retakes = !core_.inheriting && std::cmp_less_equal(request.locks_size(), kMaxRetaken);
+  if (request.session() != 0 || retakes) return;
+  request.clear_locks();
+  const LockTable lost = std::exchange(table_, LockTable(core_.journal));
+  Lose(lost, std::exchange(unlocked_early_, {}));
 }
 
 void Locks::Inherit(JournalEntry entry) {
@@ -412,7 +418,6 @@ void Locks::Inherit(JournalEntry entry) {
 }
 
 std::vector<Inheritance::Lock> Locks::EndInheriting() {
-  session_ = core_.session.id();
   for (const auto& [inode, state] : core_.states) {
     if (state->unlocked_early) unlocked_early_.insert(inode);
     for (const auto& [key, ranges] : table_.Of(inode))

@@ -19,8 +19,9 @@ namespace shoal::client {
 // reports what it holds when it returns the delegation. It renews the delegation while it is in use, and returns it
 // early if it gives up the lease or a program has to wait for a lock.
 //
-// All locks are lost when the session ends. Single locks are lost if a restarted metaserver does not grant them again.
-// The file handles that depend on a lost lock then fail with kIo (LockUsers).
+// The client claims its locks whenever it resumes its session or opens a new one. A lock is lost if the metaserver does
+// not grant it again. After the end of a session, it grants only those that nobody has asked for meanwhile. The file
+// handles that depend on a lost lock fail with kIo (LockUsers).
 //
 // Files in snapshots have no writer to keep out, so their locks apply only within this client, and are never lost.
 //
@@ -49,11 +50,9 @@ class Locks {
   Task<void> Return(InodeId inode);
   Task<void> ReturnAll();
   void Tick();
-  // If the session has changed, forgets the old session's locks, since other clients may hold them now.
-  void CheckSession();
   // Forgets the locks that the metaserver lists in response.lost_locks. The handles that depended on them then fail.
   void Lose(const pb::OpenSessionResponse& response);
-  // Lists the locks that this client holds, in the request that resumes its session.
+  // Lists the locks that this client holds, in the request that resumes its session or opens the next.
   void FillOpen(pb::OpenSessionRequest& request);
   // Takes over a lock from the journal of the mount's previous worker process. Call it after inheriting files and
   // handles.
@@ -107,12 +106,12 @@ class Locks {
 
   Core& core_;
   LockTable table_{core_.journal};
-  uint64_t session_ = 0;  // id of the session that holds the locks in table_
   std::unordered_map<InodeId, File> files_;
   std::multimap<uint64_t, Wait*> waits_;  // blocking Lock calls, by wait id
   size_t parked_ = 0;                     // lock requests in flight that count against Session::max_waits
   // Files that were unlocked while they still had unstored writes. That is safe while the session lasts, because the
-  // lock's next holder must recall the lease first. If the session ends, those writes are discarded.
+  // lock's next holder must recall the lease first. If the session ends, those writes are discarded, unless the client
+  // retakes another lock on the file.
   std::unordered_set<InodeId> unlocked_early_;
   std::function<void(const StatePtr&)> discard_;
   WaitList returned_;

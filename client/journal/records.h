@@ -98,6 +98,10 @@ struct HandleRecord {
   // If the handle must fail when its process loses a lock on another file (see LockUsers), the upper half of `flags`
   // holds that process's id plus one. Older versions read only the lower half.
   static constexpr int kCompanionShift = 32;
+  // The bits of `lost`, which is 0 while the handle is usable. With kExclusive, the upper half holds the process that
+  // took the lost lock (LockUsers::LostExclusive).
+  static constexpr uint64_t kLost = 1, kExclusive = 2, kDistrustsPages = 4;
+  static constexpr int kTakerShift = 32;
   uint64_t id = 0, inode = 0, flags = 0, errors_at_open = 0, errors_seen = 0, lost = 0;
 };
 

@@ -47,6 +47,7 @@ class EngineImpl final : private SessionListener {
   InodeId root() const { return root_; }
   void OnRefused(Engine::Renew renew) { renew_ = std::move(renew); }
 
+  LockFence* fence = nullptr;  // null unless the engine serves a mount
   Core core;
   Locator locator{core};
   Writer writer{core, locator};
@@ -83,6 +84,8 @@ class EngineImpl final : private SessionListener {
   void FillOpen(pb::OpenSessionRequest& request) override;
   void HearRights(const pb::ClientRights& rights) override;
   void LocksLost(const pb::OpenSessionResponse& response) override;
+  Task<void> FenceFormerHolders() override;
+  LockFence* RaisedFence() override;
   void Resumed() override;
   void LeasesLost(bool certain) override;
   void ChangesLost(const std::set<InodeId>& inodes) override;

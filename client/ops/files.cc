@@ -236,6 +236,20 @@ bool Engine::HoldsPartOf(InodeId inode, uint64_t owner, bool flock, const LockRa
 
 Status Engine::CheckLocks(const Handle& handle) { return impl_->core.CheckLocks(handle); }
 
+void Engine::UseFence(LockFence* fence) { impl_->fence = fence; }
+
+std::vector<std::pair<InodeId, Cred>> Engine::UnstoredFiles() const {
+  std::vector<std::pair<InodeId, Cred>> files;
+  for (const StatePtr& state : impl_->core.to_write) {
+    if (state->HasUnstored()) files.emplace_back(state->inode, state->cred);
+  }
+  return files;
+}
+
+void Engine::DiscardUnstored(InodeId file) {
+  if (const StatePtr state = impl_->core.Find(file)) impl_->leases.Discard(state);
+}
+
 bool Engine::IsSoleUser(const Handle& handle) { return CheckLocks(handle) && impl_->core.IsSoleUser(*handle.state()); }
 
 Task<void> Engine::StoreMapped(const Handle& handle) {

@@ -33,6 +33,10 @@ void EngineImpl::HearRights(const pb::ClientRights& rights) {
 
 void EngineImpl::LocksLost(const pb::OpenSessionResponse& response) { locks.Lose(response); }
 
+Task<void> EngineImpl::FenceFormerHolders() {
+  if (fence) co_await fence->LocksLost();
+}
+
 void EngineImpl::Resumed() {
   core.leases.NamesTermOver();
   // A write grant lets a client overwrite a chunk without asking the metaserver, and a restarted or upgraded metaserver
@@ -49,7 +53,6 @@ void EngineImpl::Resumed() {
 void EngineImpl::LeasesLost(bool certain) {
   if (certain) succession.CameTooLate();
   leases.LoseAll(certain);
-  locks.CheckSession();
 }
 
 void EngineImpl::ChangesLost(const std::set<InodeId>& inodes) {
@@ -161,6 +164,8 @@ Task<void> EngineImpl::TryUnreached(std::string address) {
 bool EngineImpl::IsClosed(InodeId inode) const { return !core.Find(inode); }
 
 // ---- refusals ----
+
+LockFence* EngineImpl::RaisedFence() { return fence && fence->IsRaised() ? fence : nullptr; }
 
 Task<std::shared_ptr<const Cred>> EngineImpl::RenewCredentials(const Cred& refused) {
   if (!renew_) co_return nullptr;

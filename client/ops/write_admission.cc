@@ -69,6 +69,10 @@ Status WriteAdmission::MayWrite(const Handle& handle, bool mapped) const {
 std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t offset, const Buffer& data,
                                                      const WriteHow& how) {
   const InodeState& state = *handle.state();
+  if (how.mapped && state.lock_users.DistrustsPages()) {
+    leases_.DiscardPages(handle.state());  // the kernel keeps a refused page, as if it had been stored
+    return LockLost();
+  }
   TRY(MayWrite(handle, how.mapped));
   if (state.writes_blocked || !core_.gate.admits()) return std::nullopt;
   if (!leases_.MayGather(state, how.mapped, PlaceOf(handle, offset, how))) return std::nullopt;

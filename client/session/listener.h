@@ -5,6 +5,7 @@
 #include <set>
 
 #include "client/base/attr.h"
+#include "client/session/lock_fence.h"
 #include "common/proto/meta.pb.h"
 #include "common/rpc/rpc.h"
 
@@ -20,9 +21,14 @@ class SessionListener {
   virtual void FillOpen(pb::OpenSessionRequest& request) = 0;
   // Reports what the client's access key allows. Called only if the client uses a client key.
   virtual void HearRights(const pb::ClientRights& rights) = 0;
-  // Reports that the metaserver did not restore some of the client's file locks (response.lost_locks). Called before
-  // Resumed.
+  // Reports that the metaserver did not restore some of the client's file locks (response.lost_locks), or has opened a
+  // new session. Called before Resumed.
   virtual void LocksLost(const pb::OpenSessionResponse& response) = 0;
+  // Lets the listener stop the programs that have lost a lock. Called before ordinary requests are sent on a new
+  // connection.
+  virtual Task<void> FenceFormerHolders() { co_return; }
+  // Returns the fence that must admit each change before it is sent, or null if no program has lost an exclusive lock.
+  virtual LockFence* RaisedFence() { return nullptr; }
   // Reports that the session continues on a new connection. Called after any replay of lost changes, and before
   // ordinary requests are sent on the connection.
   virtual void Resumed() = 0;

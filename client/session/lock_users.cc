@@ -19,7 +19,10 @@ uint64_t LockUsers::AddHandle(JournalEntry record) {
 void LockUsers::RemoveHandle(uint64_t handle) {
   const auto gone = handles_.extract(handle);
   if (gone && gone.mapped().lost) --lost_handles_;
-  if (lost_handles_ == 0) lost_writers_.clear();
+  if (lost_handles_ == 0) {
+    lost_writers_.clear();
+    distrusts_pages_ = false;
+  }
   companions_.erase(handle);
 }
 
@@ -57,16 +60,38 @@ void LockUsers::Unlocked(uint64_t owner, bool flock) {
   locks_.erase(locks_.lower_bound({flock, owner, 0}), locks_.upper_bound({flock, owner, UINT64_MAX}));
 }
 
-void LockUsers::Lose(uint64_t owner, bool flock, uint32_t process) {
+void LockUsers::Lose(uint64_t owner, bool flock, std::span<const LockRange> ranges) {
   has_lost_ = true;
+  const uint32_t process = ranges.front().pid;
+  std::optional<LockRange> exclusive;
+  for (const LockRange& range : ranges) {
+    if (range.exclusive) exclusive = LockRange{exclusive.value_or(range).start, range.end, true, process};
+  }
   if (!flock && process != 0) lost_processes_[process] = last_handle_;
   const auto end = locks_.upper_bound({flock, owner, UINT64_MAX});
   for (auto it = locks_.lower_bound({flock, owner, 0}); it != end; ++it) {
-    if (std::get<2>(*it) == kInherited) LoseInherited();
-    else MarkLost(std::get<2>(*it));
+    const uint64_t handle = std::get<2>(*it);
+    const uint64_t last = handle == kInherited ? last_inherited_ : handle;
+    for (uint64_t one = handle; one <= last; ++one) MarkLost(one, exclusive);
   }
-  for (const auto& [handle, user] : handles_) RecordLoss(handle);
+  if (exclusive && HasLostHandles()) AddLostWriter(process);
+  else RecordLosses();
   Unlocked(owner, flock);
+}
+
+void LockUsers::ForgetExclusive(uint64_t handle) {
+  handles_.at(handle).exclusive.reset();
+  RecordLoss(handle);
+}
+
+void LockUsers::AddLostWriter(uint32_t process) {
+  lost_writers_.insert(process);
+  distrusts_pages_ = true;
+  RecordLosses();
+}
+
+void LockUsers::TrustPages() {
+  if (std::exchange(distrusts_pages_, false)) RecordLosses();
 }
 
 Status LockUsers::CheckLost(uint64_t handle) const {
@@ -77,11 +102,17 @@ Status LockUsers::CheckLost(uint64_t handle) const {
 }
 
 uint64_t LockUsers::InheritHandle(JournalEntry record) {
-  const bool lost = record.As<HandleRecord>().lost != 0;
+  const uint64_t lost = record.As<HandleRecord>().lost;
   const uint64_t companion = record.As<HandleRecord>().flags >> HandleRecord::kCompanionShift;
   last_inherited_ = AddHandle(std::move(record));
   if (companion != 0) companions_[last_inherited_] = static_cast<uint32_t>(companion - 1);
-  if (lost) MarkLost(last_inherited_);
+  std::optional<LockRange> exclusive;
+  if (lost & HandleRecord::kExclusive) {
+    exclusive = LockRange{.exclusive = true, .pid = static_cast<uint32_t>(lost >> HandleRecord::kTakerShift)};
+    lost_writers_.insert(exclusive->pid);
+  }
+  distrusts_pages_ |= (lost & HandleRecord::kDistrustsPages) != 0;
+  if (lost) MarkLost(last_inherited_, exclusive);
   return last_inherited_;
 }
 
@@ -89,17 +120,31 @@ void LockUsers::LoseInherited() {
   for (uint64_t handle = 1; handle <= last_inherited_; ++handle) MarkLost(handle);
 }
 
-void LockUsers::MarkLost(uint64_t handle) {
-  const auto user = handles_.find(handle);
-  if (user == handles_.end() || std::exchange(user->second.lost, true)) return;
+void LockUsers::MarkLost(uint64_t handle) { MarkLost(handle, std::nullopt); }
+
+void LockUsers::MarkLost(uint64_t handle, const std::optional<LockRange>& exclusive) {
+  const auto found = handles_.find(handle);
+  if (found == handles_.end()) return;
+  User& user = found->second;
   has_lost_ = true;
-  ++lost_handles_;
+  if (!std::exchange(user.lost, true)) ++lost_handles_;
+  if (exclusive) {
+    const LockRange before = user.exclusive.value_or(*exclusive);
+    user.exclusive = {std::min(before.start, exclusive->start), std::max(before.end, exclusive->end), true, before.pid};
+  }
   RecordLoss(handle);
 }
 
 void LockUsers::RecordLoss(uint64_t handle) {
-  const JournalEntry& record = handles_.at(handle).record;
-  if (record && !CheckLost(handle)) StoreWord(record.As<HandleRecord>().lost, 1);
+  const User& user = handles_.at(handle);
+  if (!user.record || CheckLost(handle)) return;
+  uint64_t lost = HandleRecord::kLost | (distrusts_pages_ ? HandleRecord::kDistrustsPages : 0);
+  if (user.exclusive) lost |= HandleRecord::kExclusive | uint64_t{user.exclusive->pid} << HandleRecord::kTakerShift;
+  StoreWord(user.record.As<HandleRecord>().lost, lost);
+}
+
+void LockUsers::RecordLosses() {
+  for (const auto& [handle, user] : handles_) RecordLoss(handle);
 }
 
 }  // namespace shoal::client

@@ -3,11 +3,14 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
+#include <span>
 #include <tuple>
 
 #include "client/journal/journal.h"
 #include "common/base/result.h"
+#include "common/cluster/lock_range.h"
 
 namespace shoal::client {
 
@@ -17,6 +20,9 @@ namespace shoal::client {
 //
 // A database locks bytes of one file, but writes its log to another file, which has no locks. So a mount makes some
 // handles "companions" (fuse/fs/companions.h), which depend on all byte-range locks of their process, on any file.
+//
+// The kernel shares a file's pages among all processes that map it, and writes them back through any handle. So while a
+// process that has lost an exclusive lock may still map the file, no page of it is accepted, whatever the handle.
 //
 // Owned by the file's InodeState, and used only on the engine's event loop. Errors: kIo (Check).
 class LockUsers {
@@ -35,12 +41,24 @@ class LockUsers {
   void Locked(uint64_t handle, uint64_t owner, bool flock);
   // Records that `owner` has no more locks of this kind (flock or fcntl) on the file.
   void Unlocked(uint64_t owner, bool flock);
-  // Records that `owner` has lost its locks of this kind (flock or fcntl), so that the handles that depend on them
-  // fail. `process` is the process that took the locks, or 0 if unknown.
-  void Lose(uint64_t owner, bool flock, uint32_t process);
+  // Records that `owner` has lost `ranges`, its locks of this kind (flock or fcntl), so that the handles that depend on
+  // them fail. `ranges` is sorted, and not empty.
+  void Lose(uint64_t owner, bool flock, std::span<const LockRange> ranges);
+  // Makes `handle` fail, because its user has lost an exclusive lock on another file.
+  void MarkLost(uint64_t handle);
 
-  // Records that `process` has lost an exclusive lock. Call it in addition to Lose.
-  void AddLostWriter(uint32_t process) { lost_writers_.insert(process); }
+  // Returns the exclusive lock that was taken through `handle` and is lost, if its program still counts on it. Several
+  // locks are given as one range that covers them.
+  const std::optional<LockRange>& LostExclusive(uint64_t handle) const { return handles_.at(handle).exclusive; }
+  // Records that the program no longer counts on that lock.
+  void ForgetExclusive(uint64_t handle);
+
+  // Records that `process` has lost an exclusive lock, and may map the file. Requires a handle that is marked as lost.
+  void AddLostWriter(uint32_t process);
+  // Returns whether the kernel's dirty pages of the file may hold stores of such a process.
+  bool DistrustsPages() const { return distrusts_pages_; }
+  // Call it when none of lost_writers() maps the file any more, or only one that has locked it again.
+  void TrustPages();
   // Returns the processes that have lost an exclusive lock. The set is cleared once all handles that have lost a lock
   // are closed.
   const std::set<uint32_t>& lost_writers() const { return lost_writers_; }
@@ -67,11 +85,13 @@ class LockUsers {
   struct User {
     uint32_t process = 0;
     bool lost = false;
+    std::optional<LockRange> exclusive;
     JournalEntry record;
   };
   Status CheckLost(uint64_t handle) const;
-  void MarkLost(uint64_t handle);
+  void MarkLost(uint64_t handle, const std::optional<LockRange>& exclusive);
   void RecordLoss(uint64_t handle);
+  void RecordLosses();
 
   std::map<uint64_t, User> handles_;
   uint64_t last_handle_ = 0;
@@ -87,6 +107,7 @@ class LockUsers {
   std::set<uint32_t> lost_writers_;
   size_t lost_handles_ = 0;
   bool has_lost_ = false;
+  bool distrusts_pages_ = false;
 };
 
 // Returns the error (kIo) for an operation that depended on a file lock that has been lost.

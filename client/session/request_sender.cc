@@ -107,7 +107,7 @@ Task<RequestSender::Slot> RequestSender::TakeSlot(pb::Method method, uint64_t ea
 // ---- sending ----
 
 Task<Result<Reply>> RequestSender::Send(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller,
-                                        CallKind kind, Duration try_time, uint64_t losses) {
+                                        CallKind kind, Duration try_time, uint64_t losses, const Cred* cred) {
   const uint64_t lock_losses = lock_losses_;
   const SteadyTime began = Now();
   if (kind == CallKind::kRead || kind == CallKind::kEarlyOpen || kind == CallKind::kUnqueued) {
@@ -127,7 +127,8 @@ Task<Result<Reply>> RequestSender::Send(pb::Method method, google::protobuf::Mes
   Slot slot = co_await TakeSlot(method, early);
   const bool opens = !early && HasTrait(method, kOpens);
   if (opens) opening_.push_back(&slot);
-  Result<Reply> reply = co_await Attempts(method, request, caller, kind, &slot, try_time, losses, lock_losses);
+  const Cred* changer = !early && HasTrait(method, kChanges) ? cred : nullptr;
+  Result<Reply> reply = co_await Attempts(method, request, caller, kind, &slot, try_time, losses, lock_losses, changer);
   if (opens) std::erase(opening_, &slot);
   waits_.Note(method, {}, began);
   Finish(early, slot, reply);
@@ -145,7 +146,7 @@ void RequestSender::Finish(uint64_t early, const Slot& slot, const Result<Reply>
 
 Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf::MessageLite& request,
                                             pb::Caller* caller, CallKind kind, Slot* slot, Duration try_time,
-                                            uint64_t losses, uint64_t lock_losses) {
+                                            uint64_t losses, uint64_t lock_losses, const Cred* changer) {
   // An asynchronous request was already reported as successful, so it is retried without a deadline.
   const bool early = kind == CallKind::kEarly;
   const uint64_t before = early ? caller->early() : early_.last() + 1;
@@ -166,6 +167,9 @@ Task<Result<Reply>> RequestSender::Attempts(pb::Method method, google::protobuf:
       connection = *made;
     }
     if (kind == CallKind::kUnderLock && lock_losses != lock_losses_) co_return LockLost();
+    if (LockFence* fence = changer ? listener_.RaisedFence() : nullptr) {
+      CO_TRY(co_await fence->Admit(*changer));
+    }
     if (slot && slot->epoch != slots_.epoch()) {
       if (sent && !MayRepeat(method, request, *caller, unsure)) {
         co_return Fail(ErrorCode::kSessionEnded,

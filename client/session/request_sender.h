@@ -36,9 +36,9 @@ class RequestSender {
   // Sends `request` and returns the reply, retrying as needed. `caller` points to the request's Caller field; if it has
   // none, pass null and kRead. `try_time` is the timeout of one attempt. `losses` is the value of MetaLink::losses when
   // the request was built. If the client has lost its leases since, what the request says about them is corrected
-  // before sending.
+  // before sending. A change is not sent if the process of `cred` has lost an exclusive lock (LockFence).
   Task<Result<Reply>> Send(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller, CallKind kind,
-                           Duration try_time, uint64_t losses);
+                           Duration try_time, uint64_t losses, const Cred* cred = nullptr);
 
   // Returns whether a new asynchronous request, one reported as successful before its reply, could be sent without
   // waiting, and not too many such requests are still unanswered.
@@ -86,7 +86,8 @@ class RequestSender {
   static constexpr size_t kMaxReads = 3072;
 
   Task<Result<Reply>> Attempts(pb::Method method, google::protobuf::MessageLite& request, pb::Caller* caller,
-                               CallKind kind, Slot* slot, Duration try_time, uint64_t losses, uint64_t lock_losses);
+                               CallKind kind, Slot* slot, Duration try_time, uint64_t losses, uint64_t lock_losses,
+                               const Cred* changer = nullptr);
   size_t SlotsToLeave(pb::Method method, uint64_t early) const;
   Task<Slot> TakeSlot(pb::Method method, uint64_t early);
   void Keep(pb::Method method, const google::protobuf::MessageLite& request, const Reply& reply);

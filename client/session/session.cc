@@ -184,6 +184,7 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
       keep_alive_.BeginReplay(response);
       CO_TRY(co_await HandIn(connection, &response, &unsynced_));
     }
+    co_await listener_.FenceFormerHolders();
     if (resumed) listener_.Resumed();
     co_return Status{};
   }
@@ -246,8 +247,9 @@ void Session::UseSession(const pb::OpenSessionResponse& response, bool resumed) 
     return;
   }
   requests_.NewSession(response.slots());
+  listener_.LocksLost(response);
   if (!first) {
-    LogWarning("the metaserver closed this client's session: a new one is open, but file locks are lost");
+    LogWarning("the metaserver closed this client's session: a new one is open");
     LoseLeases();
   }
   if (response.hand_in_above() != 0 || keep_alive_.replaying()) {

@@ -75,9 +75,10 @@ class Session {
     CO_TRY_ASSIGN(const SnapshotNumbers::View view, numbers_.Hide(method, &request));
     FillCaller(request.mutable_caller(), cred);
     key_user_.Hide(&request);
-    Result<Reply> reply = co_await requests_.Send(method, request, request.mutable_caller(), kind, try_time, losses);
+    Result<Reply> reply =
+        co_await requests_.Send(method, request, request.mutable_caller(), kind, try_time, losses, &cred);
     if (!reply && co_await Renew(reply.error().code, cred, kind, request.mutable_caller()))
-      reply = co_await requests_.Send(method, request, request.mutable_caller(), kind, try_time, losses);
+      reply = co_await requests_.Send(method, request, request.mutable_caller(), kind, try_time, losses, &cred);
     if (!reply) co_return Fail(std::move(reply).error());
     Response response;
     CO_TRY(ParseReply(*reply, response));

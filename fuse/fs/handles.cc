@@ -33,6 +33,8 @@ Op ReleaseOp(MountFs& fs, client::HandlePtr handle) {
   }
 }
 
+Op FindFormerHolders(MountFs& fs) { co_await fs.former_holders().LocksLost(); }
+
 }  // namespace
 
 Task<void> UnlockAll(MountFs& fs, CredPtr cred, FileHandle* file, uint64_t owner, bool flock) {
@@ -145,6 +147,12 @@ const FileHandle* MountFs::AnyHandle(InodeId inode) const {
   return found == handles_of_.end() ? nullptr : *found->second.begin();
 }
 
+const std::unordered_set<const FileHandle*>& MountFs::HandlesOf(InodeId inode) const {
+  static const std::unordered_set<const FileHandle*> kNone;
+  const auto found = handles_of_.find(inode);
+  return found == handles_of_.end() ? kNone : found->second;
+}
+
 client::Cred MountFs::OpenerOf(InodeId inode) const {
   const FileHandle* open = AnyHandle(inode);
   return open ? open->handle->cred() : client::Cred();
@@ -226,6 +234,7 @@ Status MountFs::Inherit(client::Inheritance& inheritance) {
     closed_locks_.Closed(file);  // its RELEASE may be on its way
     if (file.record.body<SavedFile>().released) released.push_back(&file);
   }
+  FindFormerHolders(*this);
   engine_.Proceed();
   for (FileHandle* file : released) UnlockAndRemove(*this, file);
   for (auto& [id, handle] : inheritance.handles) {

@@ -1,22 +1,28 @@
 #include "fuse/fs/locked_mappings.h"
 
+#include <fcntl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <csignal>
-#include <memory>
+#include <optional>
+#include <set>
 #include <utility>
 
 #include "client/state/inode_state.h"
 #include "common/base/log.h"
 #include "fuse/fs/mount_fs.h"
-#include "fuse/proc/files.h"
+#include "fuse/proc/lineage.h"
 
 namespace shoal::fuse {
 namespace {
 
-constexpr size_t kMostReleasers = 16;
+// If more processes than this may map a file, the mount assumes that one does.
+constexpr size_t kMostProcesses = 16;
+// A search reads this many bytes of a process's list of mappings, about 700 entries, plus one for every kCachedPerByte
+// that the kernel may have cached of the file. Beyond that, it is cheaper to invalidate the cache and fill it again.
+constexpr size_t kLeastBudget = 64 << 10, kCachedPerByte = 8;
 // The timeout for reading /proc/PID/maps. The read can block, because the process may hold its mmap lock while it waits
 // for this mount.
 constexpr Duration kMapsTimeout = 200ms;
@@ -27,7 +33,7 @@ constexpr uint32_t kSearchesForLease = 32;
 void NoteReleaser(KernelFile::Locked& locked, uint32_t process) {
   std::vector<uint32_t>& noted = locked.releasers;
   if (locked.mapped || std::ranges::count(noted, 0u) > 0 || std::ranges::count(noted, process) > 0) return;
-  noted.push_back(noted.size() < kMostReleasers ? process : 0);
+  noted.push_back(noted.size() < kMostProcesses ? process : 0);
 }
 
 }  // namespace
@@ -40,26 +46,51 @@ void LockedMappings::Inherit(KernelFile& file) {
   if (file.MayBeMapped()) file.locked.releasers = {0};
 }
 
-Task<SharedMapping> LockedMappings::FindMapping(KernelFile& file, std::vector<uint32_t> processes) {
-  if (processes.empty() || !file.MayBeMapped() || !file.pages.used) co_return SharedMapping::kNone;
-  co_return co_await fs_.processes().Ask(
-      SharedMapping::kWritable,
-      [processes, device = fs_.device(), inode = fs_.ShownNumber(file.inode)] {
-        SharedMapping found = SharedMapping::kNone;
-        for (const uint32_t process : processes) found = std::max(found, SharedMappingOf(process, device, inode));
-        return found;
-      },
+std::unexpected<Error> LockedMappings::StoresLost() {
+  return Fail(ErrorCode::kIo, "what was stored into a mapping under the lock is lost");
+}
+
+Task<MappingSearch> LockedMappings::Search(KernelFile& file, uint32_t process, size_t budget) {
+  if (!file.MayBeMapped() || !file.pages.used) co_return MappingSearch{.found = SharedMapping::kNone};
+  if (file.locked.searched.size() > 4 * kMostProcesses) file.locked.searched.clear();
+  const MappingSearch search = co_await fs_.processes().Ask(
+      MappingSearch(),
+      [process, device = fs_.device(), inode = fs_.ShownNumber(file.inode), budget,
+       last = file.locked.searched[process]] { return SearchMappings(process, device, inode, budget, last); },
       kMapsTimeout);
+  if (file.MayBeMapped()) file.locked.searched[process] = search;
+  co_return search;
 }
 
 // A mapping that is read-only now may have been written before an mprotect(2). But most read-only mappings belong to
-// readers, whose cache would then be invalidated at each unlock. So count such a mapping only if the process may have
-// held an exclusive lock (`of_writer`).
-Task<bool> LockedMappings::MayHaveStores(KernelFile& file, std::vector<uint32_t> processes, bool of_writer) {
+// readers, whose cache would then be invalidated at each unlock.
+Task<bool> LockedMappings::MayHaveStores(KernelFile& file, uint32_t process, Role role) {
   if (file.locked.mapped) co_return true;
-  const SharedMapping found = co_await FindMapping(file, std::move(processes));
-  file.locked.mapped |= found == SharedMapping::kWritable && file.MayBeMapped();
-  co_return found >= (of_writer ? SharedMapping::kReadOnly : SharedMapping::kWritable);
+  const MappingSearch search =
+      co_await Search(file, process, kLeastBudget + file.pages.cached.length() / kCachedPerByte);
+  file.locked.mapped |= search.found == SharedMapping::kWritable && file.MayBeMapped();
+  if (search.gone) co_return role == Role::kOpener;
+  co_return search.found >= (role == Role::kWriter ? SharedMapping::kReadOnly : SharedMapping::kUnknown);
+}
+
+Task<bool> LockedMappings::OpenersMayHaveStores(KernelFile& file) {
+  if (file.pages.cached.length() == 0) co_return false;
+  std::set<uint32_t> openers;
+  for (const FileHandle* handle : fs_.HandlesOf(file.inode)) {
+    if ((handle->flags & O_ACCMODE) == O_RDWR && !handle->released) openers.insert(handle->handle->cred().process);
+  }
+  if (openers.size() > kMostProcesses) co_return true;
+  for (const uint32_t opener : openers) {
+    if (co_await MayHaveStores(file, opener, Role::kOpener)) co_return true;
+    const std::optional<std::vector<uint32_t>> descendants = co_await fs_.processes().Ask(
+        std::optional<std::vector<uint32_t>>(), [opener] { return ReadDescendants(opener, kMostProcesses); },
+        kMapsTimeout);
+    if (!descendants) co_return true;
+    for (const uint32_t descendant : *descendants) {
+      if (co_await MayHaveStores(file, descendant, Role::kReader)) co_return true;
+    }
+  }
+  co_return false;
 }
 
 Task<void> LockedMappings::StoreWriteBacks(FileHandle& handle) {
@@ -73,7 +104,7 @@ Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, const client::Cre
   client::Engine& engine = fs_.engine();
   bool mapped = false;
   if (!engine.IsSoleUser(*handle.handle)) {
-    mapped = co_await MayHaveStores(file, std::vector(1, caller.thread), exclusive);
+    mapped = co_await MayHaveStores(file, caller.process, exclusive ? Role::kWriter : Role::kReader);
     const bool often = file.MayBeMapped() && ++file.locked.searches % kSearchesForLease == 0;
     if (mapped || often) co_await engine.OwnIfUnshared(*handle.handle);
   }
@@ -95,13 +126,17 @@ Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, const client::Cre
   const bool usable = engine.CheckLocks(*handle.handle).has_value();
   if (usable && std::exchange(handle.losses_seen, LossesOf(handle)) == LossesOf(handle)) co_return Status();
   const uint32_t process = caller.process;
-  const bool has_written = usable ? exclusive : users.lost_writers().contains(process);
-  if (!usable && !has_written) co_return Status();
-  if (has_written && process != 0 && users.IsCompanion(handle.handle->number())) {
+  const bool is_companion = users.IsCompanion(handle.handle->number());
+  if (usable) {
+    handle.owes_error = exclusive && is_companion;
+    co_return StoresLost();
+  }
+  if (!exclusive && !users.lost_writers().contains(process)) co_return Status();
+  if (process != 0 && is_companion) {
     LogError("inode {}: process {} gets SIGBUS, because its stores into a mapping are lost", file.inode.value, process);
     syscall(SYS_tgkill, process, caller.thread, SIGBUS);
   }
-  co_return Fail(ErrorCode::kIo, "what was stored into a mapping under the lock is lost");
+  co_return StoresLost();
 }
 
 Task<void> LockedMappings::BeforeClose(FileHandle& handle) {
@@ -109,24 +144,36 @@ Task<void> LockedMappings::BeforeClose(FileHandle& handle) {
 }
 
 Task<bool> LockedMappings::BeforeSharing(KernelFile& file) {
-  if (file.locked.mapped || file.locked.releasers.empty()) co_return file.locked.mapped;
-  const bool mapped = co_await MayHaveStores(file, std::exchange(file.locked.releasers, {}), true);
-  if (mapped) co_return true;
+  if (file.locked.mapped || !file.MayBeMapped()) co_return file.locked.mapped;
+  const std::vector<uint32_t> releasers = std::exchange(file.locked.releasers, {});
+  for (const uint32_t process : releasers) {
+    if (co_await MayHaveStores(file, process, Role::kWriter)) co_return true;
+  }
+  if (co_await OpenersMayHaveStores(file)) co_return true;
   co_await fs_.pages().AwaitQueued(file);  // munmap(2) may have queued write-backs
   co_return !file.in_flight.write_backs.empty();
 }
 
 Task<Status> LockedMappings::AfterLock(FileHandle& handle, uint32_t process, bool first_exclusive) {
-  if (first_exclusive) handle.losses_seen = LossesOf(handle);
-  std::vector<uint32_t> others;
-  std::ranges::remove_copy(handle.handle->state()->lock_users.lost_writers(), std::back_inserter(others), process);
-  if (others.empty()) co_return Status();
-  const uint32_t former = others.front();
-  const SharedMapping found = co_await FindMapping(*handle.kernel, std::move(others));
-  if (found != SharedMapping::kWritable) co_return Status();
-  co_return Fail(ErrorCode::kIo,
-                 fmt::format("process {} has lost its lock on inode {}, and still maps it: end that process", former,
-                             handle.inode().value));
+  client::LockUsers& users = handle.handle->state()->lock_users;
+  const std::set<uint32_t> former_holders = users.lost_writers();
+  for (const uint32_t former : former_holders) {
+    if (former == process) continue;
+    const MappingSearch search = co_await Search(*handle.kernel, former, SIZE_MAX);
+    if (search.found < SharedMapping::kUnknown) continue;
+    co_return Fail(ErrorCode::kIo,
+                   fmt::format("process {} has lost its lock on inode {}, and still maps it: end that process", former,
+                               handle.inode().value));
+  }
+  if (!first_exclusive) co_return Status();
+  // Process 0 stands for all that the mount can't see, so it may be another than the former holder.
+  if (users.DistrustsPages() && process != 0) {
+    co_await fs_.caches().Drop(handle.inode(), false);  // refuses what was stored before the lock
+    co_await fs_.caches().DropOutdated(handle.inode());
+    if (fs_.engine().CheckLocks(*handle.handle)) users.TrustPages();
+  }
+  handle.losses_seen = LossesOf(handle);
+  co_return Status();
 }
 
 }  // namespace shoal::fuse

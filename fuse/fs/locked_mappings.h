@@ -1,4 +1,4 @@
-// LockedMappings: makes writes through a shared memory mapping visible to the next holder of a lock on the file.
+// LockedMappings: makes writes through a shared memory mapping visible to the file's next lock holder or opener.
 #pragma once
 
 #include <cstdint>
@@ -7,7 +7,7 @@
 #include "common/base/event_loop.h"
 #include "common/base/result.h"
 #include "fuse/kernel/kernel_file.h"
-#include "fuse/proc/shared_mapping.h"
+#include "fuse/proc/mappings.h"
 
 namespace shoal::fuse {
 
@@ -22,8 +22,8 @@ struct FileHandle;
 // the lease.
 //
 // A mount can make the kernel write pages back only by invalidating them, and FUSE is not told of mappings. So that
-// unmapped files keep their cache, this class looks for the mapping in /proc/PID/maps. If it can't read that, it
-// assumes a mapping.
+// unmapped files keep their cache, this class looks for the mapping in /proc/PID/maps. If it can't read that, or if
+// reading it would cost more than the cache is worth, it assumes a mapping.
 //
 // Owned by MountFs, and used on the mount's event loop. The caller must keep the handle or the KernelFile alive while
 // it waits.
@@ -35,21 +35,24 @@ class LockedMappings {
   // lock. `exclusive` says whether the thread holds an exclusive lock on the file.
   //
   // Fails with kIo if writes to the mapping were lost; the caller must still release the lock. A database would ignore
-  // that error and report its commit as successful. So the writing thread also gets SIGBUS if the file is a "companion"
-  // (companions.h), such as a log that the database protects by locking another file.
+  // that error and report its commit as successful. So if the handle is a "companion" (companions.h), such as a
+  // database's index, the thread gets SIGBUS if it has lost an exclusive lock. If it still has the lock, it may be a
+  // mere reader, so only the handle's next lock fails (FileHandle::owes_error).
   Task<Status> BeforeRelease(FileHandle& handle, const client::Cred& caller, bool exclusive);
   // Waits until the chunkservers have the file's mapped writes, if other clients may need them. Call it before
   // releasing the locks of a closed descriptor or an exiting process. The kernel has then already written the pages
   // back by itself.
   Task<void> BeforeClose(FileHandle& handle);
   // Call before another client may read the file. Returns whether the kernel's pages must be invalidated first, because
-  // they may hold mapped writes that were made under a lock.
+  // they may hold mapped writes.
   Task<bool> BeforeSharing(KernelFile& file);
   // Call after `process` has acquired a lock. `first_exclusive` means that the lock is exclusive, and that its owner
   // had no exclusive lock before. Fails with kIo if another process on this mount has lost an exclusive lock, and still
-  // maps the file for writing. That process could go on changing the pages that the new holder reads.
+  // maps the file for writing. That process could go on changing the pages that the new holder reads. If there is
+  // none, an exclusive lock makes the mount accept the file's pages again (LockUsers::TrustPages).
   Task<Status> AfterLock(FileHandle& handle, uint32_t process, bool first_exclusive);
 
+  static std::unexpected<Error> StoresLost();
   // Returns a counter that rises whenever writes through the file's mappings may have been lost.
   static uint64_t LossesOf(const FileHandle& handle);
   // Call for an open file that was taken over from the mount's previous process. It is unknown which processes have
@@ -57,10 +60,14 @@ class LockedMappings {
   static void Inherit(KernelFile& file);
 
  private:
-  Task<SharedMapping> FindMapping(KernelFile& file, std::vector<uint32_t> processes);
-  // Returns whether one of `processes` may have written to the file through a shared mapping. Set `of_writer` if they
-  // may have held an exclusive lock; a mapping that is now read-only then counts too.
-  Task<bool> MayHaveStores(KernelFile& file, std::vector<uint32_t> processes, bool of_writer);
+  // Searches `process` for a mapping of the file, and reads at most `budget` bytes of its list of mappings.
+  Task<MappingSearch> Search(KernelFile& file, uint32_t process, size_t budget);
+  // Returns whether `process` may have written to the file through a shared mapping. A mapping that is read-only now
+  // counts only for kWriter. A process that is gone counts only for kOpener, as its child may have the descriptor.
+  enum class Role { kReader, kWriter, kOpener };
+  Task<bool> MayHaveStores(KernelFile& file, uint32_t process, Role role);
+  // Returns whether a process that has opened the file with O_RDWR, or a descendant of one, may have done so.
+  Task<bool> OpenersMayHaveStores(KernelFile& file);
   Task<void> StoreWriteBacks(FileHandle& handle);
 
   MountFs& fs_;

@@ -17,7 +17,7 @@ namespace {
 constexpr auto kInterruptCheck = 500ms;  // how often an interrupted request's caller is looked at
 
 template <typename Body>
-const Body* BodyOf(const Wire& wire) {
+const Body* BodyOf(const RawRequest& wire) {
   if (wire.size < sizeof(fuse_in_header) + sizeof(Body)) return nullptr;
   return reinterpret_cast<const Body*>(wire.buffer.data() + sizeof(fuse_in_header));
 }
@@ -58,6 +58,14 @@ const char* OpcodeName(uint32_t opcode) {
 uint32_t Wire::opcode() const {
   if (size < sizeof(fuse_in_header)) return 0;
   return reinterpret_cast<const fuse_in_header*>(buffer.data())->opcode;
+}
+
+bool RawRequest::IsChange() const {
+  const uint32_t opcode = reinterpret_cast<const fuse_in_header*>(buffer.data())->opcode;
+  if (const auto* in = BodyOf<fuse_open_in>(*this); in && opcode == FUSE_OPEN) return (in->flags & O_TRUNC) != 0;
+  if (const auto* in = BodyOf<fuse_write_in>(*this); in && opcode == FUSE_WRITE)
+    return !(in->write_flags & FUSE_WRITE_CACHE);
+  return AlwaysChanges(opcode);
 }
 
 bool Wire::KillSuidSgid() const {
@@ -101,6 +109,7 @@ MountFs::MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const 
       idle_(loop),
       errors_(metrics.counter("shoal_mount_trouble_total", "Requests that failed because of the cluster")) {
   engine.UseCaches(&caches_);
+  engine.UseFence(&former_holders_);
   engine.atimes().UseForMount([this](InodeId file) { freshness_.Changed(file); });
   engine.OnRefused([this](const client::Cred& refused) { return creds_.Renew(refused); });
   metrics.gauge_function("shoal_mount_dirty_bytes", "Written bytes that are not yet on the chunkservers",

@@ -22,6 +22,7 @@
 #include "fuse/base/mount_options.h"
 #include "fuse/fs/closed_locks.h"
 #include "fuse/fs/companions.h"
+#include "fuse/fs/former_holders.h"
 #include "fuse/fs/kernel_caches.h"
 #include "fuse/fs/kernel_files.h"
 #include "fuse/fs/kernel_pages.h"
@@ -71,6 +72,9 @@ struct FileHandle {
   // The lock owners that took fcntl(2) locks through this handle and have not closed a descriptor of it since. Those
   // left at the release own open file description locks (F_OFD_SETLK), which the kernel never unlocks by itself.
   std::map<uint64_t, Record> lock_owners;
+  CredPtr last_writer;  // the caller of the last write(2) through this handle, or null
+  // An unlock has failed because stores were refused. The handle is a database's, so its next lock fails too.
+  bool owes_error = false;
   uint64_t losses_seen = 0;  // LockedMappings::LossesOf when last checked; a rise means lost mmap writes
   std::optional<Companions::Locker> locker;  // the process that last took a lock through this handle, for Companions
 
@@ -99,6 +103,9 @@ struct RawRequest {
   bool tmpfile = false;  // this CREATE is really a TMPFILE
   bool statx = false;    // this GETATTR is really a STATX
   CredPtr caller;        // never null while a handler runs (HeldRequests)
+
+  // Returns whether a program asks for a change of a file or name. The write-back of mapped pages is nobody's request.
+  bool IsChange() const;
 };
 
 // Holds the request being dispatched, and the results of the INIT handshake. Owner: MountFs; used on the mount's event
@@ -152,6 +159,7 @@ class MountFs {
   SizeFollower& follower() { return follower_; }
   LockedMappings& mappings() { return mappings_; }
   ClosedLocks& closed_locks() { return closed_locks_; }
+  FormerHolders& former_holders() { return former_holders_; }
   Companions& companions() { return companions_; }
   PinnedFiles& pins() { return pins_; }
   RacedNames& raced() { return raced_; }
@@ -229,6 +237,8 @@ class MountFs {
   void RemoveFile(FileHandle* file);  // closes the handle as soon as no request uses it
   void RemoveDir(DirHandle* dir);
   const FileHandle* AnyHandle(InodeId inode) const;  // returns some open handle of the file, or null
+  const std::unordered_set<const FileHandle*>& HandlesOf(InodeId inode) const;
+  const std::unordered_map<uint64_t, FileHandle>& open_files() const { return files_; }  // by number
   // Returns the credentials of some opener of the file, or root's if it is not open. The mount uses them for its own
   // work on the file, since the client's key may give root no rights.
   client::Cred OpenerOf(InodeId inode) const;
@@ -296,6 +306,7 @@ class MountFs {
   SizeFollower follower_{*this};
   LockedMappings mappings_{*this};
   ClosedLocks closed_locks_{*this};
+  FormerHolders former_holders_{*this};
   Companions companions_{engine_};
   PinnedFiles pins_{*this};
   RacedNames raced_{*this};

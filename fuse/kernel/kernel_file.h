@@ -3,12 +3,14 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <vector>
 
 #include "common/base/ids.h"
 #include "fuse/kernel/notifier.h"
+#include "fuse/proc/mappings.h"
 #include "fuse/state/ledger.h"
 
 namespace shoal::fuse {
@@ -88,11 +90,12 @@ struct KernelFile {
   // State for LockedMappings, which flushes a mapping's dirty pages when a file lock is released. It is reset once the
   // file can no longer be mapped for writing.
   struct Locked {
-    bool mapped = false;    // a process that released a lock on the file was found to map it for writing
+    bool mapped = false;    // a process was found to map the file for writing
     uint32_t searches = 0;  // number of unlocks that had to check whether the file is mapped for writing
     // Ids of the processes that have released a lock on the file while no other client had it open. Before another
     // client may read the file, the mount checks whether they have it mapped. 0 stands for any process.
     std::vector<uint32_t> releasers;
+    std::map<uint32_t, MappingSearch> searched;  // the last search of each process for a mapping of the file
   };
 
   // State of SizeFollower, which tells the kernel when other mounts change the file's size. kNo: it does not watch this

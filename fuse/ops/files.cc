@@ -77,6 +77,11 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
     co_return;
   }
   FileHandle* file = fs.AddFile(info.fh, std::move(opened->handle), info.flags);
+  if (const Status admitted = co_await fs.former_holders().AdmitHandle(*file); !admitted) {
+    call.Fail(admitted.error());
+    fs.RemoveFile(file);
+    co_return;
+  }
   // The answer to OPEN carries no size. So unless the lease has been held throughout, start updating the kernel's size
   // of the file in the background.
   if (!(info.flags & O_TRUNC) && !fs.engine().HeldSince(inode, asked)) fs.follower().Exposed(file->kernel);
@@ -237,6 +242,7 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
   // back from a mapping: they come through any writable handle, and have a fixed offset.
   const bool mapped = info->writepage;
   if (!mapped) NoteUser(*file, req);
+  if (!mapped) file->last_writer = wire.caller;
   client::WriteHow how{
       .kill_suid_sgid = wire.KillSuidSgid(), .mapped = mapped, .append = (info->flags & O_APPEND) && !mapped};
   bool sync = IsSync(fs, *file, info->flags);

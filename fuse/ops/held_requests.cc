@@ -2,6 +2,7 @@
 
 #include <linux/fuse.h>
 
+#include <cerrno>
 #include <utility>
 
 namespace shoal::fuse {
@@ -45,7 +46,7 @@ void HeldRequests::Admit() {
     if (need == Need::kRights) fs_.pins().suspects().Asked(sender.thread, now);
     wire.caller = is_behind ? nullptr : fs_.creds().Find(sender, need, now);
   }
-  if (wire.caller) return handle_();
+  if (wire.caller && !fs_.former_holders().MustAsk(wire)) return handle_(0);
   RawRequest request = static_cast<const RawRequest&>(wire);
   if (wire.size < kHeldInPlaceFrom) request.buffer = Buffer::CopyOf(wire.buffer.Slice(0, wire.size).view());
   held_[sender.thread].push_back({std::move(request), need, fs_.queue().Hold()});
@@ -59,8 +60,11 @@ Op HeldRequests::Serve(MountFs& fs, HeldRequests* self, uint32_t thread) {
     const CredCache::Sender sender = SenderOf(request);
     request.caller = fs.creds().Find(sender, need, std::chrono::steady_clock::now());
     if (!request.caller) request.caller = co_await fs.creds().Read(sender);
+    Status admitted;
+    if (fs.former_holders().MustAsk(request)) admitted = co_await fs.former_holders().Admit(*request.caller);
     std::swap<RawRequest>(fs.wire(), request);
-    self->handle_();
+    if (!admitted) fs.LogTrouble(fs.wire().opcode(), admitted.error());
+    self->handle_(admitted ? 0 : EIO);
     std::swap<RawRequest>(fs.wire(), request);
     fs.queue().Dispatched(number);
   }

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <utility>
 
 #include "client/state/inode_state.h"
 #include "common/base/log.h"
@@ -53,7 +54,8 @@ Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock,
   if (!flock || wait_id == 0) co_await fs.closed_locks().Await(*file);
   const bool was_exclusive = HoldsExclusive(fs, *file, owner, flock);
   Status status;
-  if (Releases(fs, *file, owner, flock, range))
+  if (std::exchange(file->owes_error, false)) status = LockedMappings::StoresLost();
+  else if (Releases(fs, *file, owner, flock, range))
     status = co_await fs.mappings().BeforeRelease(*file, *cred, was_exclusive);
   // The wait may have been cancelled meanwhile. The engine can't notice that, since it has not been given `wait_id`
   // yet.
@@ -70,6 +72,7 @@ Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock,
   if (status) fs.companions().Locked(*file, range);
   if (status) co_await fs.caches().DropAllOutdated(file->inode());
   if (status) status = co_await fs.mappings().AfterLock(*file, range.pid, range.exclusive && !was_exclusive);
+  if (status) fs.former_holders().Locked(*file, range);
   fs.lock_waits().End(wait_id);
   const bool answered = call.Answer(status);
   if (!taken || (answered && status)) co_return;
@@ -89,6 +92,7 @@ Op Unlock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock, 
   const bool exclusive = HoldsExclusive(fs, *file, owner, flock);
   const Status stored = co_await fs.mappings().BeforeRelease(*file, *cred, exclusive);
   const Status unlocked = co_await fs.engine().Unlock(*cred, file->inode(), owner, flock, range);
+  fs.former_holders().Unlocked(*file, range);
   call.Answer(stored ? unlocked : stored);
 }
 

@@ -104,6 +104,13 @@ ssize_t WriteAnswer(int fd, iovec* parts, int count, void* data) {
   return n;
 }
 
+// Fails a request that libfuse has not seen.
+void WriteError(MountFs& fs, int fd, const fuse_in_header& in, int error) {
+  fuse_out_header failed{.len = sizeof failed, .error = -error, .unique = in.unique};
+  iovec answer{&failed, sizeof failed};
+  WriteAnswer(fd, &answer, 1, &fs);
+}
+
 // Escapes the commas and backslashes in `word`, for use inside a mount option.
 std::string Escape(std::string_view word) {
   std::string out;
@@ -235,9 +242,7 @@ Status FuseSession::RepeatRequests() {
     }
     LogWarning("inode {}: a large {} was under way at the crash, and fails", in.nodeid, OpcodeName(in.opcode));
     fs_.caches().DoubtContent(in.nodeid);
-    fuse_out_header failed{.len = sizeof failed, .error = -EIO, .unique = in.unique};
-    iovec answer{&failed, sizeof failed};
-    WriteAnswer(fd_, &answer, 1, &fs_);
+    WriteError(fs_, fd_, in, EIO);
   }
   return {};
 }
@@ -247,9 +252,10 @@ void FuseSession::Process() {
   else held_.Admit();
 }
 
-void FuseSession::Handle() {
+void FuseSession::Handle(int refusal) {
   if (ended_) return;  // the request was held until its handles were gone
   Wire& wire = fs_.wire();
+  if (refusal) return WriteError(fs_, fd_, *reinterpret_cast<const fuse_in_header*>(wire.buffer.data()), refusal);
   fuse_buf request{};  // NOLINT(bugprone-invalid-enum-default-initialization): no flag is set
   request.size = wire.size;
   request.mem = wire.buffer.mutable_data();

@@ -47,7 +47,7 @@ class FuseSession {
 
  private:
   void Process();
-  void Handle();
+  void Handle(int refusal);
   void Dispatch(Buffer request, bool repeated);
   void OnAgreed();
   bool ServeBatch();
@@ -55,7 +55,7 @@ class FuseSession {
 
   MountFs& fs_;
   RequestReader reader_;
-  HeldRequests held_{fs_, [this] { Handle(); }};
+  HeldRequests held_{fs_, [this](int refusal) { Handle(refusal); }};
   bool in_batches_ = false;   // large writes are coming
   uint32_t last_writer_ = 0;  // the thread of the last large write
   fuse_session* session_ = nullptr;

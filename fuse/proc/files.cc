@@ -144,30 +144,6 @@ std::string ReadProc(uint32_t pid, const char* file) {
 
 std::string ReadProcStatus(uint32_t pid) { return ReadProc(pid, "status"); }
 
-// Each line of `maps` has the address range, permissions, offset, device and inode of a mapping (proc_pid_maps(5)).
-SharedMapping SharedMappingIn(std::string_view maps, const std::string& device, uint64_t inode) {
-  unsigned major = 0, minor = 0;
-  const char* const end = device.data() + device.size();
-  const char* const colon = std::from_chars(device.data(), end, major).ptr;
-  if (colon != end) std::from_chars(colon + 1, end, minor);
-  const std::string file = fmt::format(" {:02x}:{:02x} {} ", major, minor, inode);
-  SharedMapping found = SharedMapping::kNone;
-  for (size_t at = maps.find(file); at != maps.npos; at = maps.find(file, at + 1)) {
-    const size_t before_offset = maps.rfind(' ', at - 1);
-    if (before_offset == maps.npos || before_offset < 4 || maps[before_offset - 1] != 's') continue;
-    if (maps[before_offset - 3] == 'w') return SharedMapping::kWritable;
-    found = SharedMapping::kReadOnly;
-  }
-  return found;
-}
-
-SharedMapping SharedMappingOf(uint32_t thread, const std::string& device, uint64_t inode) {
-  if (thread == 0) return SharedMapping::kWritable;
-  const std::string maps = ReadProc(thread, "maps");
-  if (maps.empty() && !ReadProcStatus(thread).empty()) return SharedMapping::kWritable;
-  return SharedMappingIn(maps, device, inode);
-}
-
 std::optional<uint64_t> RunTime(uint32_t thread) {
   if (ParseState(ReadProc(thread, "stat")) != 'R') return std::nullopt;
   const std::string times = ReadProc(thread, "schedstat");

@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "client/base/attr.h"
-#include "fuse/proc/shared_mapping.h"
 #include "fuse/proc/system_call.h"
 
 namespace shoal::fuse {
@@ -37,13 +36,6 @@ bool ParseKillPending(std::string_view status);
 // thread id.
 std::string ReadProc(uint32_t pid, const char* file);
 std::string ReadProcStatus(uint32_t pid);
-// Returns the most permissive shared mapping of the file `inode` that the /proc/PID/maps text `maps` lists. `device` is
-// "MAJOR:MINOR", in decimal.
-SharedMapping SharedMappingIn(std::string_view maps, const std::string& device, uint64_t inode);
-// Returns the most permissive shared mapping that a process or thread has of the file `inode`. Returns kWritable if
-// that can't be known, because its id is 0 or it is another user's. May block until a mount, even this one, has
-// answered a request.
-SharedMapping SharedMappingOf(uint32_t thread, const std::string& device, uint64_t inode);
 // Returns the CPU time in nanoseconds of a thread that is running or runnable, or 0 if the kernel doesn't count it.
 // Returns nullopt if the thread is sleeping, gone or not visible.
 std::optional<uint64_t> RunTime(uint32_t thread);

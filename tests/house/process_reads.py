@@ -1,8 +1,8 @@
 """Checks that the mount's event loop reads about other processes only through ProcessReader (fuse/proc/reader.h).
 
-A *reader* is a function of fuse/proc/files.h, or one in the checked file that calls a reader or names a process's file
-in /proc. A coroutine, or a function that takes the MountFs or is a method, may call a reader only within the arguments
-of Ask or AskThen.
+A *reader* is a function of files.h, lineage.h or mappings.h in fuse/proc/, or one in the checked file that calls a reader
+or names a process's file in /proc. A coroutine, or a function that takes the MountFs or is a method, may call a reader
+only within the arguments of Ask or AskThen.
 """
 import re
 from collections.abc import Iterator
@@ -17,8 +17,8 @@ OTHERS_FILE = re.compile(r'"/proc/(?!self/|thread-self/|sys/)')
 
 
 def readers_of(root: Path) -> set[str]:
-    header = root / "fuse/proc/files.h"
-    names = DECLARATION.findall(header.read_text()) if header.exists() else []
+    headers = (root / "fuse/proc" / name for name in ("files.h", "lineage.h", "mappings.h"))
+    names = [name for header in headers if header.exists() for name in DECLARATION.findall(header.read_text())]
     return {name for name in names if not name.startswith("Parse")}
 
 

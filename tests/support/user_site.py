@@ -40,10 +40,11 @@ class UserSite(Site):
         metaservers: int = 1,
         *,
         key: str = KEYS[0],
+        capacity: str = "",
         settings: Mapping[str, str] | None = None,
         programs: pathlib.Path = PROGRAMS,
     ) -> None:
-        super().__init__(chunkservers, metaservers, settings=settings, programs=programs)
+        super().__init__(chunkservers, metaservers, capacity=capacity, settings=settings, programs=programs)
         self.key = key
         try:
             self.top.chmod(0o755)

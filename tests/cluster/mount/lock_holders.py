@@ -145,7 +145,7 @@ class Running(TwoMounts):
         self.assertEqual(self.ask("evict", held["session_hex"])["evicted"]["session"], held["session"])
         self.assertEqual(waiter.answer(), "ok")
         self.assertEqual(holder.run("os.write(fd, b'x')"), "EIO")
-        holder.do("fd = opened('g'); flock(fd); os.write(fd, b'x'); os.fsync(fd)")
+        holder.do("os.close(fd); fd = opened('g'); flock(fd); os.write(fd, b'x'); os.fsync(fd)")
         self.assertIn("no client has", self.shoal("evict", held["session_hex"], status=1))
 
     def test_a_waiter_that_is_evicted_waits_on(self) -> None:

@@ -1,9 +1,12 @@
 """Bytes that a program stores into a shared mapping under a lock must be seen by the next lock holder, on any mount."""
 
+import pathlib
 import unittest
 
+from support.dev_cluster import worker_of
 from support.program import Program
 from support.user_site import UserSite, home
+from support.wait import await_that
 
 TAKE = {"posix": "posix(fd)", "ofd": "ofd(fd)", "flock": "flock(fd)"}
 OFD = 'fcntl.fcntl(fd, fcntl.F_OFD_SETLKW, struct.pack("hhqqi4x", fcntl.F_{}, 0, 0, 0, 0))'
@@ -24,15 +27,6 @@ class LockedMappings(unittest.TestCase):
             program.do(MAP.format(name, name))
         for program in programs:
             program.do("pages[:]")
-
-    def store_and_evict(self, lock: str) -> None:
-        """Takes the lock and stores a byte into the mapping on mount `a`, then ends that mount's session. The mount is
-        frozen from before the store until then, so that the kernel can't write the page back."""
-        session = self.site.session_of(self.a)
-        self.on_a.do(f"{lock}; pages[0]")
-        with self.site.frozen(self.a.name):
-            self.on_a.do("pages[0] = 65")
-            self.site.run("evict", session)
 
     def read_bytes(self) -> float:
         return self.site.metric("chunkserver-1", "shoal_chunkserver_read_bytes_total")
@@ -114,11 +108,58 @@ class LockedMappings(unittest.TestCase):
         self.assertEqual(self.read_bytes(), before)
 
     def test_an_unlock_says_that_the_stores_are_lost(self) -> None:
+        """The kernel may write the page back at any time while the lock lasts. But once the next holder has the lock,
+        the file must stay as that holder has found it."""
         self.map_on("file", self.on_a, self.on_b)
         neighbour = self.site.program(home(self.a))
-        self.store_and_evict("flock(fd)")
-        self.assertEqual(self.on_b.run("flock(fd); value = pages[0]; os.close(fd)"), "0")
+        self.on_a.do("flock(fd); pages[0] = 65")
+        self.on_b.begin("flock(fd); value = pages[0]; os.close(fd)")
+        await_that("the next holder waits", lambda: self.site.ask("locks")["waiting"] == 1)
+        self.site.run("evict", self.site.session_of(self.a))
+        found = self.on_b.answer()
         self.assertEqual(self.on_a.run(UNLOCK["flock"]), "EIO")
         self.assertEqual(neighbour.run("flock(opened('file'))"), "EIO", "it would share its pages with the other")
         self.on_a.end()
         neighbour.await_answer("flock(opened('file'))", "ok")
+        self.assertEqual(self.on_b.run("value = pages[0]"), found)
+
+    def test_an_unlock_says_that_the_stores_were_refused(self) -> None:
+        self.on_a.do("fcntl.lockf(opened('db'), fcntl.LOCK_SH, 1)")  # as a database does before it opens its index
+        self.map_on("index", self.on_a, self.on_b)
+        self.on_a.do("posix(fd)")
+        self.site.run("mode", "read-only")
+        self.assertEqual(self.on_a.run(f"pages[0] = 65; {UNLOCK['posix']}"), "EIO")
+        self.assertEqual(self.on_a.run("posix(fd)"), "EIO", "a database ignores the unlock's error")
+        self.on_a.do("posix(fd)")
+
+    def test_a_later_open_sees_stores_without_a_lock(self) -> None:
+        store = "pages = mmap.mmap(fd, 0); pages[:] = b'new'"
+        child = f"if not os.fork(): {store}; os.write(done[1], b'x'); os.read(end[0], 1); os._exit(0)"
+        self.on_a.do("done, end = os.pipe(), os.pipe()")
+        for name, lines in {"own": [store], "child": [child, "os.read(done[0], 1)"]}.items():
+            self.on_a.do(f"os.write(fd := opened('{name}'), b'old'); os.close(fd); fd = opened('{name}')")
+            for line in lines:
+                self.on_a.do(line)
+            self.assertEqual(self.on_b.run(f"value = open('{name}').read()"), "new", name)
+        self.on_a.do("os.write(end[1], b'x'); os.wait()")
+
+    def test_an_unlock_does_not_read_unrelated_mappings(self) -> None:
+        def read_by_mount() -> int:
+            return int(pathlib.Path(f"/proc/{worker_of(self.site.pid(self.a.name))}/io").read_text().split()[1])
+
+        self.on_a.do("fd = opened('file'); os.write(fd, b'x' * 8192); os.fsync(fd)")
+        self.on_b.do("fd = opened('file')")
+        self.on_a.do("memory = [mmap.mmap(-1, 4096) for _ in range(10_000)]")
+        before = read_by_mount()
+        self.on_a.do(f"for one in memory[:20]: posix(fd); one[0] = 1; os.pread(fd, 1, 0); {UNLOCK['posix']}")
+        self.assertLess(read_by_mount() - before, 500_000, "the list of mappings has about a megabyte")
+        self.on_a.do(f"pages = mmap.mmap(fd, 0); posix(fd); pages[0] = 65; {UNLOCK['posix']}")
+        self.site.kill_mount(self.a)
+        self.assertEqual(self.on_b.run("value = os.pread(fd, 1, 0)"), "A")
+
+    def test_a_mapping_is_found_after_unlocks_without_one(self) -> None:
+        self.on_a.do("fd = opened('file'); os.write(fd, b'x' * 8192); os.fsync(fd)")
+        self.on_b.do("fd = opened('file')")
+        self.on_a.do(f"for _ in range(5): posix(fd); os.pread(fd, 1, 0); {UNLOCK['posix']}")
+        self.on_a.do(f"pages = mmap.mmap(fd, 0); posix(fd); pages[0] = 65; {UNLOCK['posix']}")
+        self.assertEqual(self.on_b.run("posix(fd); value = os.pread(fd, 1, 0)"), "A")

@@ -18,9 +18,11 @@ def insert(name: str, size: int = 3000) -> str:
     return f"db.execute('insert into rows values (?, randomblob({size}))', [{name!r}])"
 
 
-class WalDatabases(unittest.TestCase):
+class TwoMounts(unittest.TestCase):
+    capacity = ""
+
     def setUp(self) -> None:
-        self.site = self.enterContext(UserSite())
+        self.site = self.enterContext(UserSite(capacity=self.capacity))
         # Mount with noatime. An update of the access time would recall the other mount's leases, and so make a commit
         # visible before its writer has unlocked the database.
         self.a, self.b = (self.site.new_mount("-o", "noatime") for _ in range(2))
@@ -38,6 +40,8 @@ class WalDatabases(unittest.TestCase):
         self.assertEqual(program.run("value = db.execute('pragma integrity_check').fetchall()"), "[('ok',)]")
         self.assertEqual(program.run(ROWS), rows)
 
+
+class WalDatabases(TwoMounts):
     def test_three_mounts_commit_at_once(self) -> None:
         self.c = self.site.new_mount()
         programs = {name: self.connect(name) for name in "abc"}
@@ -59,13 +63,11 @@ class WalDatabases(unittest.TestCase):
 
     def test_a_writer_that_has_lost_its_locks_leaves_the_log_alone(self) -> None:
         on_a, on_b = self.connect("a"), self.connect("b")
-        on_a.do("os.mkdir('far'); others = opened('far/file'), opened('log', os.O_APPEND), os.open('out', 0o101)")
         on_a.do(f"db.execute('begin immediate'); {insert('a')}")
         # The mount's new process must also know that the -wal file depends on the database's locks.
         self.site.run("mount", "--upgrade", self.a)
         self.evict_a()
         on_b.do(insert("b"))
-        on_a.do("for fd in others: os.write(fd, b'x'); os.fsync(fd)")
         log = "next(int(n) for n in os.listdir('/proc/self/fd') if os.readlink(f'/proc/self/fd/{n}').endswith('-wal'))"
         self.assertEqual(on_a.run(f"os.pwrite({log}, b'x' * 9000, 0)"), "EIO")
         # "" if SIGBUS has killed the program.
@@ -75,9 +77,10 @@ class WalDatabases(unittest.TestCase):
 
     def test_nor_does_it_remove_the_log(self) -> None:
         on_a, on_b = self.connect("a"), self.connect("b")
-        on_a.do("os.mkdir('far'); opened('far/file'); opened('near')")
+        on_a.do("os.mkdir('far'); others = opened('far/file'), opened('log', os.O_APPEND), os.open('near', 0o101)")
         self.evict_a()
         on_b.do(insert("b"))
+        on_a.do("for fd in others: os.write(fd, b'x'); os.fsync(fd)")  # it has lost only shared locks
         self.assertEqual(on_a.run("os.unlink('db-wal')"), "EIO")
         on_a.do("os.unlink('far/file')")
         self.site.program(home(self.a)).do("os.unlink('near')")
@@ -104,3 +107,28 @@ class WalDatabases(unittest.TestCase):
         on_a.end()
         on_b.do(insert("b"))
         self.check(on_b, "a b")
+
+
+class RefusedWrites(TwoMounts):
+    """A reader stores into the database's index too, under a brief exclusive lock."""
+
+    capacity = "100MiB"
+
+    def test_a_full_cluster_can_be_read(self) -> None:
+        on_a, on_b = self.connect("a"), self.connect("b")
+        on_a.do(insert("a"))
+        on_a.do("filler = os.open('filler', os.O_WRONLY | os.O_CREAT)")
+        for size in 1 << 20, 4096:
+            self.assertEqual(on_a.run(f"while True: os.write(filler, b'x' * {size})"), "ENOSPC")
+        self.assertEqual(on_b.run(ROWS), "a")
+        self.assertEqual(on_a.run(insert("b", 9000)), "SQLITE_FULL")
+        self.check(on_b, "a")
+
+    def test_a_read_only_cluster_kills_nobody(self) -> None:
+        on_a, on_b = self.connect("a"), self.connect("b")
+        on_a.do(insert("a"))
+        self.site.run("mode", "read-only")
+        self.assertRegex(on_b.run(ROWS), "^(a|SQLITE_.*)$")
+        self.assertRegex(on_a.run(insert("b")), "^SQLITE_")
+        self.site.run("mode", "normal")
+        self.check(self.connect("b"), "a")

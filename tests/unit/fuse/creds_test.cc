@@ -18,6 +18,7 @@
 
 #include "common/os/system_calls.h"
 #include "fuse/proc/files.h"
+#include "fuse/proc/mappings.h"
 
 namespace shoal::fuse {
 namespace {
