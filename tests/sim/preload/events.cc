@@ -188,6 +188,11 @@ REPLACE(int, epoll_wait, int fd, epoll_event* events, int most, int ms) {
 REPLACE(int, poll, pollfd* entries, nfds_t count, int ms) { return Poll({entries, count}, DeadlineAfterMs(ms)); }
 ALIAS(__poll_chk, poll);
 
+REPLACE(int, ppoll, pollfd* entries, nfds_t count, const timespec* limit, const void* signals) {
+  if (signals) GiveUp("ppoll with a signal mask is not simulated");
+  return Poll({entries, count}, DeadlineAfter(limit ? FromTimespec(*limit) : kNever));
+}
+
 REPLACE(int, select, int end, fd_set* readable, fd_set* writable, fd_set* exceptional, timeval* limit) {
   pollfd entries[2 * FD_SETSIZE];
   size_t count = 0;

@@ -108,6 +108,11 @@ REPLACE(ssize_t, preadv2, int fd, const iovec* pieces, int count, off_t offset, 
 }
 ALIAS(preadv64v2, preadv2);
 
+REPLACE(ssize_t, preadv, int fd, const iovec* pieces, int count, off_t offset) {
+  return replaced_preadv2(fd, pieces, count, offset, 0);
+}
+ALIAS(preadv64, preadv);
+
 REPLACE(ssize_t, write, int fd, void* bytes, size_t size) {
   const Descriptor to = Describe(fd);
   const iovec piece{bytes, size};

@@ -64,6 +64,19 @@ ALIAS(stat64, stat);
 ALIAS(lstat64, lstat);
 ALIAS(fstat64, fstat);
 
+// Code that was built for a glibc before 2.33 calls these instead, as conda-forge's libstdc++ and Python do. The first
+// argument is the version of struct stat, of which a 64-bit machine has only one.
+REPLACE(int, __fxstatat, int, int at, const char* path, struct stat* status, int flags) {
+  return replaced_fstatat(at, path, status, flags);
+}
+REPLACE(int, __xstat, int, const char* path, struct stat* status) { return replaced_stat(path, status); }
+REPLACE(int, __lxstat, int, const char* path, struct stat* status) { return replaced_lstat(path, status); }
+REPLACE(int, __fxstat, int, int fd, struct stat* status) { return replaced_fstat(fd, status); }
+ALIAS(__fxstatat64, __fxstatat);
+ALIAS(__xstat64, __xstat);
+ALIAS(__lxstat64, __lxstat);
+ALIAS(__fxstat64, __fxstat);
+
 REPLACE(int, statx, int at, const char* path, int flags, unsigned, struct statx* extended) {
   struct stat status;
   if (replaced_fstatat(at, path, &status, flags & ~AT_STATX_SYNC_TYPE) != 0) return -1;
