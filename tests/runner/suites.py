@@ -14,7 +14,7 @@ from runner import junit
 from runner.inputs import SOURCE
 
 PATH = SOURCE / "tests/platforms/kernel_cases"
-PYTEST = ["pytest-3", "-p", "support.fixtures"]
+PYTEST = ["pytest-3", "-p", "support.fixtures", "-p", "no:cacheprovider"]
 ENVIRONMENT = {
     "PYTHONPATH": str(SOURCE / "tests"),
     "PYTHONDONTWRITEBYTECODE": "1",
@@ -45,7 +45,7 @@ class Suite:
         """Asks the program for its cases, on this machine. Exits if that fails or if it has none."""
         if self.kind == "script":
             return [""]
-        flags = ["--gtest_list_tests"] if self.kind == "gtest" else ["--collect-only", "-o", "addopts=", "-q"]
+        flags = ["--gtest_list_tests"] if self.kind == "gtest" else ["--collect-only", "--verbosity=-1"]
         command = [*self._start(build), *[self.program] * (self.kind == "pytest"), *self.arguments, *flags]
         environment = {**os.environ, "SHOAL_BIN": str(build / "bin")}
         listed = subprocess.run(command, cwd=SOURCE, env=environment, capture_output=True, text=True)
