@@ -2,11 +2,11 @@
 #include <fmt/format.h>
 
 #include "chunkserver/server/server.h"
+#include "common/base/version.h"
 #include "common/cluster/class_label.h"
 #include "common/cluster/contact.h"
 #include "common/daemon/capacity.h"
 #include "common/daemon/server_main.h"
-#include "common/daemon/version.h"
 #include "common/os/host_name.h"
 #include "common/os/processors.h"
 

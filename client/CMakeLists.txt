@@ -52,6 +52,7 @@ target_include_directories(libshoal INTERFACE
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
 target_link_libraries(libshoal PRIVATE -Wl,--whole-archive $<TARGET_FILE:shoal_api> -Wl,--no-whole-archive shoal_client)
 add_dependencies(libshoal shoal_api)
+target_link_libraries(libshoal PRIVATE $<TARGET_NAME_IF_EXISTS:shoal_version>)  # the release that it tells servers
 target_link_options(libshoal PRIVATE -Wl,-z,defs -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/libshoal.map)
 set_target_properties(libshoal PROPERTIES OUTPUT_NAME shoal EXPORT_NAME shoal VERSION ${PROJECT_VERSION} SOVERSION 0
   LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/libshoal.map)

@@ -31,7 +31,7 @@ add_custom_target(shoal_proto_headers DEPENDS ${proto_headers})
 # The wire and what everybody uses.
 add_library(shoal_common STATIC
   base/buffer.cc base/checksum.cc base/clock.cc base/event_loop.cc base/fault_point.cc base/held_file.cc base/ini.cc
-  base/log.cc base/loop_pool.cc base/metrics.cc base/printable.cc base/result.cc base/saved_text.cc base/secrets.cc base/turn_meter.cc base/uuid.cc
+  base/log.cc base/loop_pool.cc base/metrics.cc base/printable.cc base/result.cc base/saved_text.cc base/secrets.cc base/turn_meter.cc base/uuid.cc base/version.cc
   base/work_queue.cc
   erasure/codec.cc erasure/row_solver.cc erasure/stripe.cc erasure/stripe_reader.cc erasure/stripe_table.cc
   os/descriptors.cc os/device.cc os/durable_mark.cc os/file_error.cc os/files.cc os/host_name.cc os/process_user.cc os/processors.cc
@@ -40,6 +40,7 @@ add_library(shoal_common STATIC
   rpc/address.cc rpc/auth.cc rpc/channel.cc rpc/client_key.cc rpc/cluster_key.cc rpc/connect.cc rpc/connection.cc
   rpc/connection_handshake.cc rpc/frame.cc rpc/methods.cc rpc/pass.cc rpc/ping.cc rpc/plain_networks.cc rpc/server.cc
   rpc/resolver.cc rpc/openssl_call.cc rpc/tls_handshake.cc rpc/tls_stream.cc rpc/wire.cc rpc/wire_read.cc rpc/wire_tls.cc
+  rpc/wire_version.cc
   cluster/class_label.cc cluster/contact.cc cluster/inventory.cc cluster/metaservers.cc cluster/prober.cc
   cluster/acl.cc cluster/address_memory.cc cluster/compare_replicas.cc cluster/states.cc cluster/unreached.cc)
 add_dependencies(shoal_common shoal_proto_headers)

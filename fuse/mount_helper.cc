@@ -19,7 +19,7 @@
 #include <string>
 #include <vector>
 
-#include "common/daemon/version.h"
+#include "common/base/version.h"
 #include "common/os/mount_info.h"
 
 namespace {

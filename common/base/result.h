@@ -71,7 +71,7 @@ enum class ErrorCode : uint32_t {
 };
 
 // Tells causes apart that have one code, where a caller treats them differently. Numbers are part of the wire format
-// (ErrorDetail, Unreachable): never reuse one. An older peer sends none.
+// (ErrorDetail, Unreachable): never reuse one.
 enum class ErrorReason : uint32_t {
   kNone = 0,
   kNoAnswer = 1,           // to an attempt to connect, in time
@@ -86,6 +86,7 @@ enum class ErrorReason : uint32_t {
   kMetadataDiskFull = 10,
   kLargePacketsLost = 11,  // small messages pass and large ones do not, as with a wrong MTU
   kTransfersStall = 12,    // a new connection works, but only for so many bytes
+  kOtherWireVersion = 13,  // the two ends run releases that can't work together
 };
 
 // Why something failed: a code and a reason for programs, a line for people. A plain value.

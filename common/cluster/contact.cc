@@ -40,7 +40,8 @@ std::string NextAfter(const Error& error, const Address& address, bool installed
            " cat /etc/shoal/cluster.key | shoal key install --replace";
   }
   if (error.code == ErrorCode::kOldIncarnation) return "give the restored metaserver's address: --meta HOST[:PORT]";
-  if (error.code == ErrorCode::kNotSupported) return "compare the versions and the OpenSSL settings of both machines";
+  if (reason == ErrorReason::kOtherWireVersion) return "install the same release on both machines";
+  if (error.code == ErrorCode::kNotSupported) return "compare the OpenSSL settings of both machines";
   if (error.code == ErrorCode::kNotReady || reason == ErrorReason::kNotPrimary) return "shoal meta standby status";
   // Something answers there, but not in Shoal's protocol. It may be the metaserver's HTTP port.
   if (error.code == ErrorCode::kBadMessage || reason == ErrorReason::kNotShoal || reason == ErrorReason::kClosedByPeer)

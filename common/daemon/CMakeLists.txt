@@ -1,5 +1,5 @@
 # Options and configuration files, HTTP, and what makes a process a daemon.
-add_library(shoal_daemon STATIC config.cc daemon.cc help.cc http.cc process_metrics.cc server_main.cc units.cc version.cc)
+add_library(shoal_daemon STATIC config.cc daemon.cc help.cc http.cc process_metrics.cc server_main.cc units.cc)
 target_link_libraries(shoal_daemon PUBLIC shoal_common PRIVATE CLI11::CLI11 PkgConfig::MICROHTTPD)
 
 # Every build asks for the commit. A new one recompiles this source alone, and relinks the programs that name it.
@@ -9,3 +9,4 @@ add_custom_target(shoal_version_source BYPRODUCTS ${source}
   COMMENT "Checking the version" VERBATIM)
 add_library(shoal_version OBJECT ${source})
 add_dependencies(shoal_version shoal_version_source)
+set_target_properties(shoal_version PROPERTIES POSITION_INDEPENDENT_CODE ON)

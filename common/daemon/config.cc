@@ -15,8 +15,8 @@
 
 #include "common/base/ini.h"
 #include "common/base/secrets.h"
+#include "common/base/version.h"
 #include "common/daemon/help.h"
-#include "common/daemon/version.h"
 
 namespace shoal {
 namespace {

@@ -8,7 +8,7 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "common/daemon/version.h"
+#include "common/base/version.h"
 
 namespace shoal {
 namespace {

@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "common/daemon/version.h"
+#include "common/base/version.h"
 
 namespace shoal {
 namespace {

@@ -10,9 +10,9 @@
 
 #include "common/base/fault_point.h"
 #include "common/base/printable.h"
+#include "common/base/version.h"
 #include "common/daemon/daemon.h"
 #include "common/daemon/http.h"
-#include "common/daemon/version.h"
 #include "common/os/encryption.h"
 
 namespace shoal {

@@ -208,7 +208,8 @@ Task<Result<std::shared_ptr<Connection>>> Channel::Get(Duration timeout, bool wa
     }
     if (!impl->attempt_running && now < impl->not_before) {
       Error error = impl->last_error;
-      if (!wait || error.code == ErrorCode::kAuthFailed || error.code == ErrorCode::kWrongCluster)
+      if (!wait || error.code == ErrorCode::kAuthFailed || error.code == ErrorCode::kWrongCluster ||
+          error.reason == ErrorReason::kOtherWireVersion)
         co_return Fail(error);
       co_await impl->loop.Sleep(std::min<Duration>(impl->not_before - now, deadline - now));
       continue;

@@ -83,7 +83,6 @@ std::vector<uint64_t> KeyIds(const ClusterKey& key) {
 
 ClusterKey::Secret SecretFor(const ClusterKey& key, uint64_t id) {
   const std::vector<ClusterKey::Secret> all = SecretsOf(key);
-  if (id == 0) return key.last.value_or(key.bytes);
   const auto found = std::ranges::find(all, id, KeyId);
   return found == all.end() ? key.bytes : *found;
 }

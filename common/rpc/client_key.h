@@ -37,8 +37,7 @@ std::vector<ClusterKey::Secret> SecretsOf(const ClusterKey& key);
 uint64_t KeyId(const ClusterKey::Secret& secret);
 // Returns the KeyId of each secret in SecretsOf(key).
 std::vector<uint64_t> KeyIds(const ClusterKey& key);
-// Returns the secret whose KeyId is `id`, or the one in use if none matches. Id 0 comes from peers of an older release,
-// and selects the cluster's oldest key.
+// Returns the secret whose KeyId is `id`, or the one in use if none matches.
 ClusterKey::Secret SecretFor(const ClusterKey& key, uint64_t id);
 // Returns true for two cluster keys that share a secret, or for two client keys with the same client name and
 // metaserver addresses, as after a renewal.

@@ -2,11 +2,13 @@
 // when the cluster changes its key.
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
+#include "common/base/version.h"
 #include "common/os/host_name.h"
 #include "common/os/process_user.h"
 #include "common/rpc/auth.h"
 #include "common/rpc/client_key.h"
 #include "common/rpc/connection.h"
+#include "common/rpc/wire_version.h"
 
 namespace shoal::rpc_internal {
 namespace {
@@ -14,6 +16,8 @@ namespace {
 // Every kKeyTick, a client checks whether its key file has changed, and if so proves to the server that it has the new
 // key. The server closes a connection whose key has been invalid for longer than kKeyTimeout.
 constexpr Duration kKeyTick = 1s, kKeyTimeout = 3s;
+
+WireEnd OwnEnd(const RpcContext& context) { return {context.role, context.name, "", Version(), context.wire_version}; }
 
 }  // namespace
 
@@ -60,7 +64,8 @@ Task<Status> ConnectionImpl::Handshake() {
   hello.set_role(context_.role);
   hello.set_name(context_.name);
   hello.set_cluster_uuid(context_.cluster());
-  hello.set_protocol(kWireVersion);
+  hello.set_protocol(context_.wire_version);
+  hello.set_release(Version());
   hello.set_instance(context_.instance);
   hello.set_serves_at(context_.serves_at);
   hello.set_user(ProcessUser());
@@ -83,9 +88,7 @@ Task<Status> ConnectionImpl::Handshake() {
   if (!encrypted_) server_nonce_ = answer.nonce();
   if (!encrypted_ &&
       !SameProof(ServerProof(key_->bytes, client_nonce_, server_nonce_, context_.role), answer.proof())) {
-    const bool old = !key_->identity.empty() && !answer.client_keys();
-    Error error{ErrorCode::kAuthFailed,
-                old ? "the server at " + peer_ + " is of a version without client keys: upgrade it" : OtherKey()};
+    Error error{ErrorCode::kAuthFailed, OtherKey()};
     Shut(error, false);
     co_return Fail(error);
   }
@@ -102,6 +105,10 @@ Task<Status> ConnectionImpl::Handshake() {
     auto proved = co_await CallTyped<pb::ProveResponse>(self, pb::PROVE, prove, {}, handshake_time_);
     if (!proved) co_return Fail(std::move(proved).error());
   }
+  // Compared last, so that the server has had its turn to refuse, and can tell its operator. Servers of wire version 1
+  // refuse nobody.
+  CO_TRY(CompareWireVersions(OwnEnd(context_),
+                             {peer_role_, peer_name_, peer_host_, answer.release().substr(0, 100), answer.protocol()}));
   state_ = State::kReady;
   if (wire_) wire_->Trust();
   handshake_timer_.reset();
@@ -167,6 +174,8 @@ Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& res
   peer_cluster_ = hello.cluster_uuid().substr(0, 200);
   peer_instance_ = hello.instance();
   peer_serves_at_ = hello.serves_at();
+  hello_.set_protocol(hello.protocol());
+  hello_.set_release(hello.release().substr(0, 100));
   hello_.set_user(hello.user().substr(0, 100));
   hello_.set_host(hello.host().substr(0, 100));
   hello_.set_test_hooks(hello.test_hooks().substr(0, 200));
@@ -181,8 +190,8 @@ Status ConnectionImpl::ServeHello(const Request& request, pb::HelloResponse& res
     return same;
   }
   response.set_name(context_.name);
-  response.set_protocol(kWireVersion);
-  response.set_client_keys(true);
+  response.set_protocol(context_.wire_version);
+  response.set_release(Version());
   response.set_standbys(context_.standbys.load(std::memory_order_relaxed));
   for (const std::string& host : context_.advertised) response.add_advertised(host);
   client_nonce_ = hello.nonce();
@@ -202,12 +211,19 @@ Status ConnectionImpl::ServeProve(const Request& request) {
   return {};
 }
 
+// Decides on a peer that has proved its key. Only such a peer may get its name into `shoal health`.
 Status ConnectionImpl::Admit() {
+  Status wire =
+      CompareWireVersions({peer_role_, peer_name_, peer_host_, hello_.release(), hello_.protocol()}, OwnEnd(context_));
   if (context_.admit) {
-    TRY(context_.admit(
-        {peer_role_, peer_name_, peer_host_, peer_cluster_, peer_instance_, rights() != nullptr, peer_serves_at_}));
+    TRY(context_.admit({peer_role_, peer_name_, peer_host_, peer_cluster_, peer_instance_, rights() != nullptr,
+                        peer_serves_at_, wire}));
   }
-  return CompareClusters();
+  TRY(CompareClusters());
+  // A client that knows its cluster has been connected before. It would retry kNotSupported while its programs hang.
+  if (!wire && context_.role == pb::ROLE_METASERVER && peer_role_ == pb::ROLE_CLIENT && !peer_cluster_.empty())
+    wire.error().code = ErrorCode::kAccessDenied;
+  return wire;
 }
 
 Status ConnectionImpl::CompareClusters() {

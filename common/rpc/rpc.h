@@ -62,7 +62,7 @@ struct ClusterKey {
   struct Route {
     std::string from, to;
   } route;
-  static constexpr std::string_view kRouteLine = "# route ";  // then FROM TO; older programs skip it as a comment
+  static constexpr std::string_view kRouteLine = "# route ";  // then FROM TO
   std::string file;                                           // that it was loaded from; empty: none
 
   static Result<ClusterKey> Load(const std::string& path);  // refuses a file that others may read
@@ -79,8 +79,9 @@ struct ClusterKey {
   Status Save(const std::string& path, bool replace = false) const;
 };
 
-// Told in the handshake. Of one number, methods and fields are only ever added.
-inline constexpr uint32_t kWireVersion = 1;
+// Told in the handshake, which refuses a peer with another one (wire_version.h). It rises with each change for which a
+// program would need code to work with an older peer.
+inline constexpr uint32_t kWireVersion = 2;
 
 // Who connects to a server, and has proved its key. A plain value.
 struct Visitor {
@@ -90,6 +91,7 @@ struct Visitor {
   std::string instance;  // of its RpcContext
   bool has_client_key = false;
   std::string serves_at;  // of its RpcContext
+  Status wire;            // an error if it has another wire version, for which it is refused next
 };
 
 // What a process says of itself on its connections, and what it has learnt from them. One per process (or per
@@ -106,7 +108,8 @@ struct RpcContext {
   std::string cluster() const;
   void BelongTo(const std::string& uuid);
 
-  // At a server, on the connection's loop, before clusters are compared: an error refuses the visitor. May be null.
+  // At a server, on the connection's loop, before wire versions and clusters are compared: an error refuses the
+  // visitor. May be null.
   std::function<Status(const Visitor&)> admit;
   // At a server, read on the connection's loop: the hosts under which the cluster knows it. Empty: any.
   std::vector<std::string> advertised;
@@ -116,6 +119,7 @@ struct RpcContext {
   pb::Role role = pb::ROLE_CLIENT;
   std::string name;                      // for logs and status pages: "chunkserver-2", "mount:/mnt/x"
   std::string cluster_uuid;              // if known from the start; two ends that both know one must agree
+  uint32_t wire_version = kWireVersion;  // tests play other releases with it
   std::atomic<uint32_t> incarnation{0};  // the highest seen; a metaserver's frame with a lower one is refused
   std::atomic<uint64_t> txn{0};          // the highest transaction number seen
   std::atomic<bool> standbys{false};     // this is one of several metaservers

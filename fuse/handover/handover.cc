@@ -7,7 +7,7 @@
 #include "client/journal/journal.h"
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
-#include "common/daemon/version.h"
+#include "common/base/version.h"
 #include "common/os/system_calls.h"
 #include "common/rpc/client_key.h"
 

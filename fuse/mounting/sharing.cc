@@ -8,7 +8,7 @@
 #include <filesystem>
 
 #include "common/base/checksum.h"
-#include "common/daemon/version.h"
+#include "common/base/version.h"
 #include "common/rpc/rpc.h"
 #include "fuse/base/channel.h"
 #include "fuse/base/control.h"

@@ -185,8 +185,8 @@ class Surveys {
         scrub_(chunks.context, checker_, thread_),
         areas_(chunks.context, c.env.metrics, c.file_system.areas),
         policies_(chunks.context, c.env.metrics, chunks.sweeper),
-        top_(chunks.context, c.env.metrics, c.top, c.mode, c.backups, chunks.cluster_backups, c.scrubber,
-             c.file_system.stranger, census_, areas_, policies_, status_) {
+        top_(chunks.context, c.env.metrics, c.top, c.mode, c.backups, chunks.cluster_backups, c.scrubber, c.file_system,
+             census_, areas_, policies_, status_) {
     c.applier.Watch(KeyKind::kChunk, &moments_);
     c.applier.Watch(KeyKind::kChunk, &census_);
   }

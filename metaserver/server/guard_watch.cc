@@ -18,13 +18,13 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kGuardLooksEvery = 250ms;
-// How long `shoal health` shows a server of another cluster after it connects. A server that keeps retrying stays
-// listed.
+// How long `shoal health` shows a peer of another cluster or wire version after it connects. One that keeps retrying
+// stays listed.
 constexpr Duration kStrangerShown = 15s;
 constexpr Duration kAskMemberEvery = 1s;
 constexpr Duration kStrangerNotedEvery = 600s;
 constexpr Duration kAskServersEvery = 3s, kSeekTwinEvery = 2s;
-constexpr size_t kServersAskedAtOnce = 16;
+constexpr size_t kServersAskedAtOnce = 16, kRefusalsShown = 20;
 
 bool IsMissing(const std::string& path) { return access(path.c_str(), F_OK) != 0 && errno == ENOENT; }
 
@@ -101,6 +101,12 @@ void Guard::Stop() {
 // stop a whole cluster.
 Status Guard::Admit(const Visitor& visitor) {
   const Result<Parts*> serving = roles_.Serving();
+  if (serving && !visitor.wire) {
+    auto& shown = (*serving)->file_system.other_wire_versions;
+    std::erase_if(shown, [](const auto& one) { return one.second < Now(); });
+    const std::string& refusal = visitor.wire.error().message;
+    if (shown.size() < kRefusalsShown || shown.contains(refusal)) shown[refusal] = Now() + kStrangerShown;
+  }
   if (serving && !visitor.cluster.empty() && visitor.cluster != rpc_.cluster_uuid) {
     Parts& parts = **serving;
     if (unconfirmed_ && parts.file_system.totals.inodes == 1 && contested_by_.empty())

@@ -31,7 +31,10 @@ class Inquiry {
     door_.admit = [this](const Visitor& visitor) { return TurnAway(visitor); };
   }
   RpcContext& door() { return door_; }
-  Findings& findings() { return findings_; }
+  Result<Findings> TakeFindings() {
+    TRY(wire_);
+    return std::move(findings_);
+  }
 
   Task<void> Run(std::vector<Address> addresses, uint16_t port, Duration window) {
     const SteadyTime until = Now() + window;
@@ -78,6 +81,7 @@ class Inquiry {
     Channel channel(loop_, asking, neighbour->address);
     const Result<std::shared_ptr<Connection>> made = co_await channel.Get(kNeighbourTime);
     neighbour->is_self = !made && made.error().code == kOwnDoor;
+    if (!made && made.error().reason == ErrorReason::kOtherWireVersion) wire_ = Fail(made.error());
     if (made && (*made)->peer_role() == pb::ROLE_METASERVER) {
       neighbour->cluster = (*made)->peer_cluster();
       neighbour->has_standbys = (*made)->peer_has_standbys();
@@ -102,6 +106,7 @@ class Inquiry {
   // One context per address, because connecting stores the peer's incarnation number in it.
   std::deque<RpcContext> asking_;
   Findings findings_;
+  Status wire_;  // an error if a metaserver can't be asked: it may serve a file system that must not be overlooked
 };
 
 Task<void> AskWitness(EventLoop& loop, RpcContext& asking, std::vector<Address> at, Witness* newest) {
@@ -147,7 +152,7 @@ Result<Findings> Inquire(EventLoop& loop, const MetaServerOptions& options, cons
   TRY(door.Listen(options.listen));
   RunOn(loop, inquiry.Run(addresses, door.port(), window));
   door.Stop();
-  return std::move(inquiry.findings());
+  return inquiry.TakeFindings();
 }
 
 std::string Describe(const Visitor& visitor) {

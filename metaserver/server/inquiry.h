@@ -28,8 +28,8 @@ struct Findings {
 
 // Asks each of `addresses` which cluster it serves. Meanwhile listens at this metaserver's own address, and records and
 // refuses the peers that connect. If no metaserver answers and `window` is not 0, keeps listening until `window` has
-// passed, and then asks the hosts of any metaservers that connected. Fails only if it can't listen. Blocks for seconds,
-// so don't call it on an event loop.
+// passed, and then asks the hosts of any metaservers that connected. Fails if it can't listen, or if one has another
+// wire version. Blocks for seconds, so don't call it on an event loop.
 Result<Findings> Inquire(EventLoop& loop, const MetaServerOptions& options, const std::vector<Address>& addresses,
                          Duration window);
 

@@ -30,7 +30,10 @@ void Describe(const Session& session, pb::ListClientsResponse::Client* out) {
   out->set_name(session.name);
   out->set_host(session.host);
   const std::shared_ptr<Connection> connection = session.connection.lock();
-  if (connection && !connection->closed()) out->set_address(connection->peer_host());
+  if (connection && !connection->closed()) {
+    out->set_address(connection->peer_host());
+    out->set_release(connection->hello().release());
+  }
   if (session.rights) out->set_key(session.rights->name());
   out->set_opened_ns(session.opened_ns);
   out->set_last_seen_ms(static_cast<uint64_t>((Now() - session.last_seen) / 1ms));

@@ -2,8 +2,8 @@
 
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
+#include "common/base/version.h"
 #include "common/daemon/config.h"
-#include "common/daemon/version.h"
 #include "common/os/host_name.h"
 #include "common/rpc/client_key.h"
 #include "metaserver/standby/member_file.h"

@@ -692,6 +692,7 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
     checks.Add("RESTORING", "the metadata was restored: waiting for the chunkservers to report their chunks",
                StartAgain(WithHeldServersLive(status)));
   if (!overview.other_cluster().empty()) checks.Add("OTHER_CLUSTER", overview.other_cluster());
+  for (const std::string& refusal : overview.other_wire_versions()) checks.Add("OTHER_WIRE_VERSION", refusal);
   if (!newer_backup.empty()) checks.Add("NEWER_BACKUP", newer_backup);
   for (const std::string& loop : crash_loops) checks.Add("METASERVER_FLAPPING", loop);
   CheckMetadata(overview, checks);

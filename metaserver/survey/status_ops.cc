@@ -7,7 +7,7 @@
 
 #include "common/base/limits.h"
 #include "common/base/test_cap.h"
-#include "common/daemon/version.h"
+#include "common/base/version.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/namespace/attr.h"

@@ -35,7 +35,7 @@ constexpr int kLooks = 3;  // The most attempts to collect a status during which
 }  // namespace
 
 TopOps::TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
-               const ClusterBackups& cluster_backups, MetadataScrubber& scrubber, const Stranger& stranger,
+               const ClusterBackups& cluster_backups, MetadataScrubber& scrubber, const FileSystem& served,
                Census& census, AreaWatch& areas, PolicyWatch& policy_watch, StatusOps& status)
     : ChunkContext(context),
       top_(top),
@@ -43,7 +43,7 @@ TopOps::TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mo
       backups_(backups),
       cluster_backups_(cluster_backups),
       scrubber_(scrubber),
-      stranger_(stranger),
+      served_(served),
       census_(census),
       areas_(areas),
       policy_watch_(policy_watch),
@@ -171,7 +171,10 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
     primacy_->Fill(out->mutable_standbys());
     hand_in_.Fill(out->mutable_standbys());
   }
-  if (Now() < stranger_.until) out->set_other_cluster(stranger_.text);
+  if (Now() < served_.stranger.until) out->set_other_cluster(served_.stranger.text);
+  for (const auto& [refusal, until] : served_.other_wire_versions) {
+    if (Now() < until) out->add_other_wire_versions(refusal);
+  }
   backups_.Fill(out->mutable_backups());
   cluster_backups_.Fill(out->mutable_cluster_backup());
   scrubber_.Fill(out->mutable_metadata_scrub());

@@ -26,7 +26,7 @@ class Top;
 class TopOps : ChunkContext {
  public:
   TopOps(const ChunkContext& context, Metrics& metrics, meta::Top& top, Mode& mode, Backups& backups,
-         const ClusterBackups& cluster_backups, MetadataScrubber& scrubber, const Stranger& stranger, Census& census,
+         const ClusterBackups& cluster_backups, MetadataScrubber& scrubber, const FileSystem& served, Census& census,
          AreaWatch& areas, PolicyWatch& policy_watch, StatusOps& status);
   void Register();
   // Samples the progress of repairs, and updates the gauges once a second. Call often.
@@ -55,7 +55,7 @@ class TopOps : ChunkContext {
   Backups& backups_;
   const ClusterBackups& cluster_backups_;
   MetadataScrubber& scrubber_;
-  const Stranger& stranger_;
+  const FileSystem& served_;
   Census& census_;
   AreaWatch& areas_;
   PolicyWatch& policy_watch_;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -54,6 +55,8 @@ struct FileSystem {
   Totals totals;
   Life life;
   Stranger stranger;
+  // The refusals of some peers with another wire version, each with the time until which `shoal health` shows it.
+  std::map<std::string, SteadyTime> other_wire_versions;
   // Transactions with a higher number than this may have been lost in a crash, so clients replay their requests
   // (sessions/hand_in.h). Reset once that replay has finished.
   std::optional<TxnId> hand_in_above;

@@ -192,6 +192,7 @@ void FuzzClient(Input& input) {
 std::vector<std::string> fuzz::Seeds() {
   pb::HelloRequest hello;
   hello.set_role(pb::ROLE_METASERVER);
+  hello.set_protocol(kWireVersion);
   hello.set_nonce(std::string(kNonceSize, 'n'));
   std::string role = Raw(uint8_t{1}), whole = "\1", late = Raw(uint8_t{0}), bits = Raw(uint8_t{7});
   std::string greet = "\1\1\1" + Sized(hello.SerializeAsString()) + "\1", prove = "\1\2\1" + Sized("no proof") + "\1";

@@ -93,7 +93,7 @@ bool Wire::Prove(const ClusterKey& key, pb::Role role) {
   hello.set_role(role);
   hello.set_name("fuzz");
   hello.set_nonce(std::string(kNonceSize, 'n'));
-  hello.set_protocol(1);
+  hello.set_protocol(kWireVersion);
   Send(RequestFrame(1, pb::HELLO, 1000, hello.SerializeAsString()));
   std::optional<Frame> greeted = Receive();
   pb::HelloResponse answer;

@@ -13,8 +13,8 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/printable.h"
+#include "common/base/version.h"
 #include "common/daemon/server_main.h"
-#include "common/daemon/version.h"
 #include "fuse/mounting/remount.h"
 #include "tools/cli/cluster.h"
 #include "tools/cli/command.h"

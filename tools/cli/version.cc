@@ -1,5 +1,5 @@
 // shoal version: of this program, the wire, and the kernel's FUSE.
-#include "common/daemon/version.h"
+#include "common/base/version.h"
 
 #include <fcntl.h>
 #include <fmt/format.h>

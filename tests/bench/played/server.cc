@@ -2,7 +2,7 @@
 #include "tests/bench/played/server.h"
 
 #include "common/base/log.h"
-#include "common/daemon/version.h"
+#include "common/base/version.h"
 #include "common/os/host_name.h"
 #include "common/proto/marks.pb.h"
 #include "common/rpc/client_key.h"

@@ -222,6 +222,44 @@ TEST_F(RpcTest, AServerHearsOfAnotherClusterWhichLearnsNothingOfIt) {
   EXPECT_EQ(client_context_.incarnation, 0u);
 }
 
+TEST_F(RpcTest, AServerRefusesAnOlderWireVersionAndHearsOfIt) {
+  std::string heard;
+  server_context_.admit = [&heard](const Visitor& visitor) {
+    if (!visitor.wire) heard = visitor.wire.error().message;
+    return Status();
+  };
+  server_context_.name = "meta";
+  client_context_.wire_version = 1;
+  const auto c = RunOn(client_loop_, Connect(channel_.get()));
+  ASSERT_FALSE(c);
+  EXPECT_EQ(c.error().code, ErrorCode::kNotSupported);
+  EXPECT_EQ(c.error().reason, ErrorReason::kOtherWireVersion);
+  EXPECT_EQ(c.error().message,
+            "client 'tester' on 127.0.0.1 runs Shoal unversioned (wire version 1), and can't work with metaserver "
+            "'meta', which runs unversioned (wire version " +
+                std::to_string(kWireVersion) + "): unmount or stop that client, upgrade it, and start it again");
+  EXPECT_EQ(heard, c.error().message);
+}
+
+TEST_F(RpcTest, ANewerWireVersionIsToldToUpgradeTheServer) {
+  client_context_.wire_version = kWireVersion + 1;
+  const auto c = RunOn(client_loop_, Connect(channel_.get()));
+  ASSERT_FALSE(c);
+  EXPECT_EQ(c.error().code, ErrorCode::kNotSupported);
+  EXPECT_TRUE(c.error().message.starts_with("metaserver ")) << c.error().message;
+  EXPECT_TRUE(c.error().message.contains("stop that server")) << c.error().message;
+}
+
+TEST_F(RpcTest, ARunningClientOfAnotherWireVersionIsRefusedForGood) {
+  server_context_.cluster_uuid = "uuid-one";
+  client_context_.BelongTo("uuid-one");
+  client_context_.wire_version = 1;
+  const auto c = RunOn(client_loop_, Connect(channel_.get()));
+  ASSERT_FALSE(c);
+  EXPECT_EQ(c.error().code, ErrorCode::kAccessDenied);
+  EXPECT_EQ(c.error().reason, ErrorReason::kOtherWireVersion);
+}
+
 TEST_F(RpcTest, AMetaserverOfAnEarlierLifeIsRefused) {
   server_context_.incarnation = 3;
   ASSERT_TRUE(RunOn(client_loop_, Echo(Connected(), "x", 0, 5s)));

@@ -42,6 +42,7 @@ nlohmann::ordered_json ClientJson(const ListedClient& client) {
           {"address", client.address()},
           {"connected", !client.address().empty()},
           {"key", client.key()},
+          {"version", client.release()},
           {"since", FormatTime(client.opened_ns())},
           {"last_seen_ms", client.last_seen_ms()},
           {"open_files", client.open_files()},
@@ -82,11 +83,13 @@ int RunClients(const Arguments& arguments) {
     before = KeepNotable(&*clients);
     after = fmt::format("and {} more; to list them: shoal clients --all\n", all.size() - clients->size());
   }
-  Table table({"session", "host", "address", "key", ">open files", ">locks", ">waits", ">last heard", "client"});
+  Table table(
+      {"session", "host", "address", "key", "version", ">open files", ">locks", ">waits", ">last heard", "client"});
   for (const ListedClient& client : *clients) {
     table.Row({fmt::format("{:x}", client.session()), client.host(),
                client.address().empty() ? "not connected" : client.address(), client.key().empty() ? "-" : client.key(),
-               std::to_string(client.open_files()), std::to_string(client.locks()), std::to_string(client.waits()),
+               client.release().empty() ? "-" : client.release(), std::to_string(client.open_files()),
+               std::to_string(client.locks()), std::to_string(client.waits()),
                fmt::format("{} s ago", client.last_seen_ms() / 1000), client.name()});
   }
   return command.Answer({{"clients", std::move(all)}},

@@ -8,8 +8,8 @@
 
 #include "common/base/clock.h"
 #include "common/base/printable.h"
+#include "common/base/version.h"
 #include "common/cluster/states.h"
-#include "common/daemon/version.h"
 #include "common/report/event.h"
 #include "common/report/values.h"
 #include "common/rpc/client_key.h"

@@ -22,7 +22,8 @@ Task<Result<std::shared_ptr<Connection>>> FindPrimary(EventLoop& loop, Metaserve
         co_return made;
       const bool outdated = made.error().code == ErrorCode::kOldIncarnation;
       if (!telling || outdated || made.error().reason == ErrorReason::kNotPrimary) telling = made.error();
-      hopeless += outdated || IsUnknownHost(made.error()) || made.error().code == ErrorCode::kBadMessage;
+      hopeless += outdated || IsUnknownHost(made.error()) || made.error().code == ErrorCode::kBadMessage ||
+                  made.error().reason == ErrorReason::kOtherWireVersion;
     }
     if (hopeless == metaservers.size() || Now() >= deadline) co_return Fail(*telling);
     co_await loop.Sleep(kConnectPause);

@@ -179,6 +179,7 @@ class OpenSslClient {
   std::optional<std::pair<uint32_t, std::string>> Hello(pb::Role role) {
     pb::HelloRequest hello;
     hello.set_role(role);
+    hello.set_protocol(kWireVersion);
     hello.set_nonce(std::string(kNonceSize, 'n'));
     Send(RequestFrame(1, pb::HELLO, 1000, hello.SerializeAsString()));
     return Receive();
