@@ -10,10 +10,6 @@ namespace {
 const size_t kLeafEntries = TestCap<size_t>(256, 2);
 const size_t kCursorEntries = TestCap<size_t>(512, 2);
 
-uint64_t DigestOfEntry(const IndexEntry& entry) {
-  return entry.listed ? ReplicaDigest(entry.chunk, entry.version, entry.instance) : 0;
-}
-
 auto PlaceInLeaf(auto& entries, const ReplicaIndex::Name& name) {
   return std::ranges::lower_bound(entries, name, {}, &IndexEntry::name);
 }
@@ -81,14 +77,8 @@ ReplicaIndex::Name ReplicaIndex::Sample(uint64_t random) const {
   return entries[random / leaves_.size() % entries.size()].name();
 }
 
-uint64_t ReplicaIndex::Digest(uint32_t bucket) const {
-  const MutexLock lock(mutex_);
-  return digests_[bucket % kInventoryBuckets];
-}
-
 // Inserts, updates or erases `entry`. `old` is Lookup's result for the same name. Requires mutex_.
 void ReplicaIndex::Store(const IndexEntry* old, const IndexEntry& entry) {
-  digests_[InventoryBucket(entry.chunk)] += DigestOfEntry(entry) - (old ? DigestOfEntry(*old) : 0);
   const bool stays = entry.listed || entry.packed;
   if (old && stays) *const_cast<IndexEntry*>(old) = entry;
   if (old && !stays) Erase(entry.name());

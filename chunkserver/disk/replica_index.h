@@ -10,7 +10,6 @@
 #include "chunkserver/disk/pack.h"
 #include "chunkserver/replica/layout.h"
 #include "common/base/mutex.h"
-#include "common/cluster/inventory.h"
 
 namespace shoal {
 
@@ -68,8 +67,6 @@ class ReplicaIndex {
   std::vector<IndexEntry> OfChunk(ChunkId chunk) const;
   // Returns the name of an entry selected by `random`, as a starting point for a scan.
   Name Sample(uint64_t random) const;
-  // Returns the sum of the hashes (ReplicaDigest) of the replicas whose chunk id modulo kInventoryBuckets is `bucket`.
-  uint64_t Digest(uint32_t bucket) const;
 
   // Calls `change` under the lock with the entry for `name`, or with a new entry. Afterwards the entry is kept only if
   // its `listed` or `packed` flag is set.
@@ -119,7 +116,6 @@ class ReplicaIndex {
 
   mutable Mutex mutex_;
   std::vector<Leaf> leaves_ SHOAL_GUARDED_BY(mutex_);
-  std::array<uint64_t, kInventoryBuckets> digests_ SHOAL_GUARDED_BY(mutex_){};
 };
 
 }  // namespace shoal

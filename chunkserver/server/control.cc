@@ -23,8 +23,6 @@ const size_t kLeaving = TestCap<size_t>(256);
 constexpr Duration kConnectTimeout = 3s;
 constexpr Duration kHeartbeatTimeout = 3s;  // shorter than the 5 s lease that a heartbeat renews
 constexpr Duration kRegisterTimeout = 10s;
-// Most replicas in one inventory message. An erasure-coded part counts as two.
-const int kInventoryPart = TestCap(100'000);
 constexpr Duration kInventoryTimeout = 30s;
 constexpr Duration kRetry = 200ms;
 // The retry interval if there are standby metaservers. It is short because a standby may take over at any moment, and
@@ -194,7 +192,6 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   request.set_knows_parts(true);
   request.set_probes(true);
   request.set_takes_batches(true);
-  request.set_compares_ranges(true);
   request.set_storage_class(self_.storage_class);
   request.set_host(self_.host);
   request.set_host_given(self_.host_given);
@@ -225,7 +222,6 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   KeepDurable(*node_.store, self_, durable_txn_, durable_of_primary_);
   node_.server = server_ = response.server();
   registered_ = connection;
-  compares_ranges_ = response.compares_ranges();
   told_.clear();
   if (response.heartbeat_ms() != 0) heartbeat_ = std::chrono::milliseconds(response.heartbeat_ms());
   metaservers_->SetJitter(std::chrono::milliseconds(response.jitter_ms()));
@@ -498,11 +494,7 @@ Task<void> Control::SendInventory(std::shared_ptr<Connection> connection) {
   reporting_all_ = true;
   Status status = co_await SendAllBadReports(connection);
   reporting_all_ = false;
-  if (status && compares_ranges_) {
-    status = co_await SayReady(connection);
-  } else if (status) {
-    status = co_await SendDigests(connection);
-  }
+  if (status) status = co_await SayReady(connection);
   if (!status && !stopping_) LogWarning("the inventory could not be sent completely: {}", status.error().message);
   inventory_running_ = false;  // after a failure, the metaserver asks again in a later heartbeat response
 }
@@ -516,50 +508,6 @@ Task<Status> Control::SayReady(std::shared_ptr<Connection> connection) {
   auto reply = co_await CallTyped<pb::InventoryReadyResponse>(connection, pb::INVENTORY_READY, request,
                                                               std::move(nothing), kInventoryTimeout);
   if (!reply) co_return Fail(std::move(reply).error());
-  co_return Status();
-}
-
-// Sends the inventory to an older metaserver, which lacks COMPARE_REPLICAS: first a digest of each bucket of chunks,
-// then the replicas of the buckets that differ.
-Task<Status> Control::SendDigests(std::shared_ptr<Connection> connection) {
-  pb::InventoryDigestRequest request;
-  request.set_server(server_);
-  for (uint32_t bucket = 0; bucket < ReplicaStore::kBuckets; ++bucket) {
-    request.add_digests(node_.store->Digest(bucket));
-    if (bucket % 16 == 15) co_await loop_.Yield();  // let heartbeats run
-  }
-  Payload nothing;
-  auto reply = co_await CallTyped<pb::InventoryDigestResponse>(connection, pb::INVENTORY_DIGEST, request,
-                                                               std::move(nothing), kInventoryTimeout);
-  Status status = reply ? Status() : Fail(reply.error());
-  for (int i = 0; status && i < reply->message.differing_size() && !stopping_; ++i) {
-    status = co_await SendBucket(connection, reply->message.differing(i));
-  }
-  co_return status;
-}
-
-Task<Status> Control::SendBucket(std::shared_ptr<Connection> connection, uint32_t bucket) {
-  pb::InventoryBucketRequest request;
-  request.set_server(server_);
-  request.set_bucket(bucket);
-  std::vector<pb::ReplicaReport> reports;
-  for (const auto& disk : node_.store->disks()) {
-    std::ranges::move(node_.store->Bucket(*disk, bucket), std::back_inserter(reports));
-    co_await loop_.Yield();  // let heartbeats run
-  }
-  auto next = reports.begin();
-  do {
-    request.clear_replicas();
-    for (int weight = 0; next != reports.end() && weight < kInventoryPart; ++next) {
-      weight += next->has_coding() ? 2 : 1;
-      *request.add_replicas() = std::move(*next);
-    }
-    request.set_more(next != reports.end());
-    Payload nothing;
-    auto reply = co_await CallTyped<pb::InventoryBucketResponse>(connection, pb::INVENTORY_BUCKET, request,
-                                                                 std::move(nothing), kInventoryTimeout);
-    if (!reply) co_return Fail(std::move(reply).error());
-  } while (request.more());
   co_return Status();
 }
 

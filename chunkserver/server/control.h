@@ -98,8 +98,6 @@ class Control {
   Task<Status> SendAllBadReports(std::shared_ptr<Connection> connection);
   Task<void> SendInventory(std::shared_ptr<Connection> connection);
   Task<Status> SayReady(std::shared_ptr<Connection> connection);
-  Task<Status> SendDigests(std::shared_ptr<Connection> connection);
-  Task<Status> SendBucket(std::shared_ptr<Connection> connection, uint32_t bucket);
   Task<void> Nap(Duration duration);
   void Wake();
   void SetState(std::string state, bool problem);
@@ -124,7 +122,6 @@ class Control {
   std::shared_ptr<OneShot<bool>> nap_;
   bool stopping_ = false;
   bool inventory_running_ = false;
-  bool compares_ranges_ = false;  // the metaserver does
   std::atomic<bool> reached_ = false;
   // Bad replicas (chunk, instance, version, damaged) that the metaserver took since Register.
   std::set<std::tuple<uint64_t, uint64_t, uint32_t, bool>> told_;

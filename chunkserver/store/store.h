@@ -109,13 +109,9 @@ class ReplicaStore {
   ChunkVersion VersionOf(ChunkId chunk, InstanceId instance);  // returns zero if unknown; any thread
 
   // These methods serve the inventory, in which the metaserver compares this server's replicas with its records. It can
-  // start once all replica headers have been read. The chunks are divided into buckets, each with a digest. Replicas on
-  // a failed disk are left out of the digests, so the metaserver asks for their buckets, finds them reported as bad,
-  // and has them replaced.
+  // start once all replica headers have been read. Replicas on a failed disk are reported as bad, so that the
+  // metaserver has them replaced.
   bool inventory_ready() const { return headers_left_.load() == 0; }
-  static constexpr uint32_t kBuckets = 256;
-  uint64_t Digest(uint32_t bucket) const;
-  std::vector<pb::ReplicaReport> Bucket(const Disk& disk, uint32_t bucket) const;  // scans the disk's whole index
   // Returns reports of the replicas of chunk `from` and higher, sorted by chunk and instance. Stops after `max`
   // reports, but always completes the last chunk. Fewer than `max` means that there are no more.
   std::vector<pb::ReplicaReport> ListFrom(ChunkId from, size_t max) const;
@@ -154,7 +150,7 @@ class ReplicaStore {
   std::vector<std::unique_ptr<Disk>> disks_;
   const uint64_t pack_bytes_;
   ChunkMetrics& metrics_;
-  std::array<Shard, kBuckets> shards_;
+  std::array<Shard, 256> shards_;
   std::atomic<size_t> next_shard_{0};  // where ReleaseIdle continues
   std::atomic<uint64_t> freed_{0};     // Roughly for how many replicas memory was freed since the last malloc_trim.
   std::atomic<int64_t> headers_left_{0};

@@ -104,20 +104,6 @@ void ReplicaStore::LetGo(std::shared_ptr<Replica> replica) {
   });
 }
 
-uint64_t ReplicaStore::Digest(uint32_t bucket) const {
-  uint64_t digest = 0;
-  for (const auto& disk : disks_) digest += disk->failed() ? 0 : disk->index().Digest(bucket);
-  return digest;
-}
-
-std::vector<pb::ReplicaReport> ReplicaStore::Bucket(const Disk& disk, uint32_t bucket) const {
-  std::vector<pb::ReplicaReport> reports;
-  for (ReplicaIndex::Cursor cursor(disk.index()); const IndexEntry* entry = cursor.entry(); cursor.Next()) {
-    if (InventoryBucket(entry->chunk) == bucket % kInventoryBuckets) reports.push_back(ReportOfEntry(disk, *entry));
-  }
-  return reports;
-}
-
 std::vector<pb::ReplicaReport> ReplicaStore::ListFrom(ChunkId from, size_t max) const {
   std::vector<ReplicaIndex::Cursor> cursors;
   for (const auto& disk : disks_) cursors.emplace_back(disk->index(), Name{from, InstanceId()}, max);

@@ -8,12 +8,7 @@
 
 namespace shoal {
 
-// Older versions compare digests of this many buckets of chunk ids instead of ranges (InventoryDigestRequest).
-inline constexpr uint32_t kInventoryBuckets = 256;
-inline uint32_t InventoryBucket(ChunkId chunk) { return chunk.value % kInventoryBuckets; }
-
-// Returns the hash that a replica adds to the digest of its range or bucket of chunk ids. Servers of different releases
-// compare these digests, so the function must never change.
+// Returns the hash that a replica adds to the digest of its range of chunk ids. It is part of the wire format.
 uint64_t ReplicaDigest(ChunkId chunk, ChunkVersion version, InstanceId instance);
 
 }  // namespace shoal

@@ -111,8 +111,6 @@ uint32_t TraitsOf(pb::Method method) {
 
     case pb::REGISTER: return kDuringHandIn;
     case pb::HEARTBEAT: return kDuringHandIn;
-    case pb::INVENTORY_DIGEST: return 0;
-    case pb::INVENTORY_BUCKET: return 0;
     case pb::INVENTORY_READY: return 0;
     // kDuringHandIn lets this report reach its handler while clients replay changes that a power cut has lost. The
     // handler then refuses it, and the chunkserver sends it again later.

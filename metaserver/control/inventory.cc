@@ -31,28 +31,13 @@ Inventory::Inventory(const ChunkContext& context, InventoryJudge& judge, BadRepl
       bad_(bad),
       reconciler_(reconciler),
       turns_(background_.loop(), kInventoriesAtOnce),
-      bucket_turns_(background_.loop(), kInventoriesAtOnce),
       scans_(background_.loop(), BackgroundScansOf(options_)) {}
 
-void Inventory::Register() {
-  driver_.OnTask(pb::INVENTORY_READY, this, &Inventory::Ready);
-  driver_.OnTask(pb::INVENTORY_DIGEST, this, &Inventory::Digest);
-  driver_.OnTask(pb::INVENTORY_BUCKET, this, &Inventory::Bucket);
-}
+void Inventory::Register() { driver_.OnTask(pb::INVENTORY_READY, this, &Inventory::Ready); }
 
-void Inventory::Registered(ServerId server, const pb::RegisterRequest& request) {
-  runs_.erase(server);
-  older_.erase(server);
-  if (!request.compares_ranges()) older_.insert(server);
-}
+void Inventory::Registered(ServerId server) { runs_.erase(server); }
 
-// An older chunkserver waits for a free comparison slot inside a request, which can time out. So ask such a server for
-// its inventory only while a slot is free.
-bool Inventory::IsDue(const ServerEntry& entry) const {
-  if (HasReported(entry)) return false;
-  if (const std::shared_ptr<Run> run = RunOf(entry.id)) return run->buckets != nullptr;
-  return !older_.contains(entry.id) || !bucket_turns_.full();
-}
+bool Inventory::IsDue(const ServerEntry& entry) const { return !HasReported(entry) && !RunOf(entry.id); }
 
 std::shared_ptr<Inventory::Run> Inventory::Begin(ServerEntry& entry) {
   entry.want_inventory = false;
@@ -77,6 +62,7 @@ bool Inventory::IsCurrent(const Run& run) const {
 void Inventory::Report(const Run& run) {
   LogInfo("inventory of chunkserver {}: {} records were compared, and {} replicas differ", run.server.value,
           run.compared, run.differences);
+  counters_.inventories.Add();
   if (!damage_.lost_blocks.empty()) bad_.ServersChanged();  // the server may have copies of lost blocks
   reconciler_.Told(run.server);
 }
@@ -86,8 +72,6 @@ void Inventory::End(const Run& run) {
   const auto found = runs_.find(run.server);
   if (found != runs_.end() && found->second.get() == &run) runs_.erase(found);
 }
-
-size_t Inventory::FullPage() { return kInventoryPage; }
 
 Task<Result<ExpectedPage>> Inventory::ReadPage(ServerId server, ChunkSpan span, size_t records) {
   ExpectedPage page{span};

@@ -1,19 +1,13 @@
-// Inventory: compares each chunkserver's replicas with the metadata. Uses INVENTORY_READY and COMPARE_REPLICAS or, for
-// older chunkservers, INVENTORY_DIGEST and INVENTORY_BUCKET.
+// Inventory: compares each chunkserver's replicas with the metadata. Uses INVENTORY_READY and COMPARE_REPLICAS.
 #pragma once
 
-#include <array>
 #include <deque>
 #include <map>
 #include <memory>
-#include <optional>
-#include <set>
 #include <vector>
 
 #include "common/base/semaphore.h"
-#include "common/base/under_way.h"
 #include "common/base/work_queue.h"
-#include "common/cluster/inventory.h"
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/control/expected_replicas.h"
@@ -37,27 +31,15 @@ class Inventory : ChunkContext {
  public:
   Inventory(const ChunkContext& context, InventoryJudge& judge, BadReplicas& bad, Reconciler& reconciler);
   void Register();
-  void Registered(ServerId server, const pb::RegisterRequest& request);
+  void Registered(ServerId server);
   // Returns whether the reply to this server's heartbeat should ask for an inventory.
   bool IsDue(const ServerEntry& entry) const;
 
  private:
-  // The state kept between the requests of an older chunkserver, which compares hash buckets instead of id ranges.
-  struct Buckets {
-    explicit Buckets(EventLoop& loop) : waiting(loop) {}
-    std::optional<Status> read;  // the result of reading the server's records; unset until that ends
-    WaitList waiting;            // requests that wait until the server's records have been read
-    std::array<uint64_t, kInventoryBuckets> digests{};
-    std::array<std::vector<ExpectedReplica>, kInventoryBuckets> expected;  // accessed only on `thread_`
-    std::set<uint32_t> left;
-    UnderWay requests;
-    SteadyTime used{};  // the time of the last request's end
-  };
   // One inventory of one server.
   struct Run {
     ServerId server;
     std::shared_ptr<Connection> connection;
-    std::unique_ptr<Buckets> buckets;  // null if the comparison uses id ranges
     uint64_t compared = 0, differences = 0;
   };
   // The progress of comparing one server's replicas with the metadata by ranges of chunk ids.
@@ -76,7 +58,6 @@ class Inventory : ChunkContext {
   // Reads the first page of the replicas expected on `server` in `span`, from at most `records` records of each kind.
   Task<Result<ExpectedPage>> ReadPage(ServerId server, ChunkSpan span, size_t records);
   Task<Status> ScanKind(KeyKind kind, ServerId server, size_t records, ExpectedPage* page);
-  static size_t FullPage();
 
   Task<Result<TxnId>> Ready(CallInfo info, const pb::InventoryReadyRequest& request,
                             pb::InventoryReadyResponse& response);
@@ -86,22 +67,12 @@ class Inventory : ChunkContext {
   Task<Status> ComparePage(Run* run, Progress* progress);
   Task<void> Pause(const Run* run, Progress* progress);
 
-  // The protocol of older chunkservers, implemented in inventory_buckets.cc.
-  Task<Result<TxnId>> Digest(CallInfo info, const pb::InventoryDigestRequest& request,
-                             pb::InventoryDigestResponse& response);
-  Task<Result<TxnId>> Bucket(CallInfo info, const pb::InventoryBucketRequest& request,
-                             pb::InventoryBucketResponse& response);
-  Task<void> HoldBuckets(std::shared_ptr<Run> run);
-  Task<Status> ReadBuckets(Run* run);
-  void EndIfNoBucketIsLeft(const Run& run);
-
   InventoryJudge& judge_;
   BadReplicas& bad_;
   Reconciler& reconciler_;
 
   std::map<ServerId, std::shared_ptr<Run>> runs_;
-  std::set<ServerId> older_;  // older servers, which compare by hash buckets instead of id ranges
-  Semaphore turns_, bucket_turns_, scans_;
+  Semaphore turns_, scans_;
   WorkQueue thread_{"inventory"};
 };
 

@@ -333,7 +333,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   servers_.reach().Registered(*id, entry.machine, entry.loopback);
   bool restarted = servers_.registry().Register(std::move(entry), connection, BootNow());
   probes_.Registered(*id, request, restarted);
-  inventory_.Registered(*id, request);
+  inventory_.Registered(*id);
   const std::vector<DiskState>& disks = servers_.registry().Find(*id)->disks;
   const bool suspended = MustSuspend(servers_, *id, disks);
   if (suspended) servers_.registry().KeepSuspended(before, BootNow());
@@ -375,7 +375,6 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   response.set_durable_txn(commit_.durable().value);
   response.set_life(life_.id);
   response.set_knows_parts(true);
-  response.set_compares_ranges(true);
   response.set_lease_ms(held || suspended ? 0 : Milliseconds(options_.server_lease));
   response.set_heartbeat_ms(Milliseconds(options_.heartbeat_interval));
   response.set_jitter_ms(JitterMs());

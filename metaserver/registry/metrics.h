@@ -21,6 +21,8 @@ struct ChunkMetrics {
         built_bytes(metrics.counter("shoal_metaserver_built_bytes_total", "Bytes stored as parts, or made from parts")),
         dropped_replicas(
             metrics.counter("shoal_metaserver_dropped_replicas_total", "Replicas deleted by chunkservers")),
+        inventories(metrics.counter("shoal_metaserver_inventories_total",
+                                    "Comparisons of all replicas of a chunkserver with the metadata")),
         compared_replicas(metrics.counter("shoal_metaserver_inventory_compared_replicas_total",
                                           "Records of replicas that inventories have compared")),
         judged_replicas(metrics.counter("shoal_metaserver_inventory_differences_total",
@@ -38,6 +40,7 @@ struct ChunkMetrics {
   Counter& rebuilt_parts;
   Counter& built_bytes;
   Counter& dropped_replicas;
+  Counter& inventories;
   Counter& compared_replicas;
   Counter& judged_replicas;
   Gauge& unknown_replicas;

@@ -111,7 +111,6 @@ Task<Status> PlayedServer::Register(std::shared_ptr<Connection> connection) {
   request.set_knows_parts(true);
   request.set_probes(true);
   request.set_takes_batches(true);
-  request.set_compares_ranges(true);
   ReportDisks(request.mutable_disks());
   compared_ = false;
   const SteadyTime sent = Now();

@@ -20,8 +20,7 @@ FakeMeta::FakeMeta(std::string cluster, uint16_t port, uint32_t incarnation, uin
   context_.role = pb::ROLE_METASERVER;
   context_.name = "metaserver";
   context_.cluster_uuid = std::move(cluster);
-  for (auto method : {pb::REGISTER, pb::HEARTBEAT, pb::REPORT_BAD_REPLICA, pb::INVENTORY_DIGEST, pb::INVENTORY_BUCKET,
-                      pb::INVENTORY_READY, pb::SCRUBBED}) {
+  for (auto method : {pb::REGISTER, pb::HEARTBEAT, pb::REPORT_BAD_REPLICA, pb::INVENTORY_READY, pb::SCRUBBED}) {
     dispatcher_.On(method, [this](Request request) { Answer(std::move(request)); });
   }
   loop_.Start();
@@ -61,7 +60,6 @@ void FakeMeta::Answer(Request request) {
       response.set_incarnation(context_.incarnation);
       response.set_life(life_);
       response.set_knows_parts(knows_parts);
-      response.set_compares_ranges(compares_ranges);
       response.set_last_txn(last_txn);
       response.set_durable_txn(durable_txn);
       return request.Answer(response);
@@ -89,28 +87,13 @@ void FakeMeta::Answer(Request request) {
       said_ready.fetch_add(1);
       return request.Answer(pb::InventoryReadyResponse());
     }
-    case pb::INVENTORY_DIGEST: {
-      pb::InventoryDigestRequest message;
-      ASSERT_TRUE(request.Parse(message).has_value());
-      EXPECT_EQ(message.digests_size(), 256);
-      pb::InventoryDigestResponse response;
-      for (int i = 0; i < message.digests_size(); ++i) {
-        if (message.digests(i) != 0) response.add_differing(static_cast<uint32_t>(i));
-      }
-      return request.Answer(response);
-    }
     case pb::SCRUBBED: {
       pb::ScrubbedRequest message;
       ASSERT_TRUE(request.Parse(message).has_value());
       scrubbed_.insert(message.chunks().begin(), message.chunks().end());
       return request.Answer(pb::ScrubbedResponse());
     }
-    default: {
-      pb::InventoryBucketRequest message;
-      ASSERT_TRUE(request.Parse(message).has_value());
-      buckets_.push_back(message);
-      return request.Answer(pb::InventoryBucketResponse());
-    }
+    default: FAIL() << pb::Method_Name(request.method());
   }
 }
 
@@ -139,10 +122,6 @@ pb::HeartbeatRequest FakeMeta::last_heartbeat(uint32_t server) {
     return it != heartbeats_.end();
   }));
   return last;
-}
-std::vector<pb::InventoryBucketRequest> FakeMeta::buckets() {
-  std::lock_guard lock(mutex_);
-  return buckets_;
 }
 
 ScrubbedSet FakeMeta::scrubbed() {

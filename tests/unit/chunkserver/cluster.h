@@ -40,7 +40,6 @@ class FakeMeta {
   std::vector<pb::ReportBadReplicaRequest> bad_reports();
   std::vector<pb::RegisterRequest> registrations();
   pb::HeartbeatRequest last_heartbeat(uint32_t server);
-  std::vector<pb::InventoryBucketRequest> buckets();
   ScrubbedSet scrubbed();
 
   std::atomic<uint64_t> lease_ms{60'000};
@@ -49,7 +48,6 @@ class FakeMeta {
   std::atomic<uint64_t> last_txn{0}, durable_txn{0};
   std::atomic<bool> knows_parts{true};
   std::atomic<bool> want_inventory{false};
-  std::atomic<bool> compares_ranges{false};
   std::atomic<int> said_ready{0};       // calls of INVENTORY_READY
   std::atomic<int> registration_ms{0};  // how long one takes
   std::atomic<bool> refuse_heartbeats{false};
@@ -70,7 +68,6 @@ class FakeMeta {
   std::map<std::string, uint32_t> ids_;
   std::vector<pb::RegisterRequest> registrations_;
   std::vector<pb::ReportBadReplicaRequest> bad_;
-  std::vector<pb::InventoryBucketRequest> buckets_;
   ScrubbedSet scrubbed_;
   std::map<uint32_t, pb::HeartbeatRequest> heartbeats_;
 };

@@ -437,10 +437,9 @@ INSTANTIATE_TEST_SUITE_P(All, DiskErrorTest,
 
 TEST_F(StoreTest, WhatLiesOnAFailedDiskIsHandedInAsBad) {
   Make(4);
-  EXPECT_FALSE(store_->Bucket(*store_->disks()[0], 4).at(0).bad());
+  EXPECT_FALSE(store_->ListFrom(ChunkId{4}, 1).at(0).bad());
   store_->disks()[0]->Note({ErrorCode::kIo, "broken"});
-  EXPECT_EQ(store_->Digest(4), 0u) << "the metaserver has another one, and asks for the list";
-  EXPECT_TRUE(store_->Bucket(*store_->disks()[0], 4).at(0).bad());
+  EXPECT_TRUE(store_->ListFrom(ChunkId{4}, 1).at(0).bad());
 }
 
 TEST_F(StoreTest, ABadSectorInAHeaderIsOneReplicas) {
@@ -497,7 +496,7 @@ TEST_F(StoreTest, AHeaderThatCantBeReadForWantOfFilesIsReadLater) {
   ASSERT_NO_FATAL_FAILURE(Start({{"/d", 0}}));
   const std::string log = testing::internal::GetCapturedStderr(), why = std::strerror(EMFILE);
   EXPECT_TRUE(bad_.empty());
-  EXPECT_EQ(store_->Bucket(*store_->disks()[0], 1).at(0).version(), 1u);
+  EXPECT_EQ(store_->ListFrom(ChunkId{1}, 1).at(0).version(), 1u);
   const size_t said = log.find(why);
   EXPECT_NE(said, log.npos) << log;
   EXPECT_EQ(log.find(why, said + 1), log.npos) << "once is enough\n" << log;
@@ -698,24 +697,16 @@ TEST_F(StoreTest, FoundAgainAfterARestart) {
     replica->Edited();
     ASSERT_TRUE(store_->syncer().Sync(replica).has_value());
   }
-  auto digests = [&] {
-    std::vector<uint64_t> all;
-    for (uint32_t i = 0; i < ReplicaStore::kBuckets; ++i) all.push_back(store_->Digest(i));
-    return all;
-  };
-  const auto before = digests();
   for (uint64_t offset : {30, 504}) files_.FlipBit("/d/chunks/03/0000000000000003.0000000000000001", offset);
   store_->Stop(true);
   store_.reset();
   ASSERT_NO_FATAL_FAILURE(Start({{"/d", 0}}));
   while (!store_->inventory_ready()) std::this_thread::yield();
-  const auto now = digests();
-  for (size_t i = 0; i < now.size(); ++i) EXPECT_EQ(now[i] == before[i], i != 3) << i;
+  const std::vector<pb::ReplicaReport> listed = store_->ListFrom(ChunkId{0}, 100);
+  ASSERT_EQ(listed.size(), 10u);
+  for (const pb::ReplicaReport& one : listed)
+    EXPECT_EQ(one.version() == 1 && !one.bad(), one.chunk() != 3) << one.chunk();
   EXPECT_EQ(bad_, (std::vector<uint64_t>{3})) << "its header is bad";
-  auto bucket = store_->Bucket(*store_->disks()[0], 4);
-  ASSERT_EQ(bucket.size(), 1u);
-  EXPECT_EQ(bucket[0].chunk(), 4u);
-  EXPECT_EQ(bucket[0].version(), 1u);
   auto replica = store_->Find(ChunkId{4}, InstanceId{1});
   ASSERT_TRUE(store_->Load(replica).has_value());
   EXPECT_FALSE(replica->position().known);

@@ -35,10 +35,6 @@ TEST(ReplicaIndexTest, IsLikeASortedMap) {
     for (ReplicaIndex::Cursor cursor(index, name); cursor.entry(); cursor.Next(), ++expected)
       ASSERT_TRUE(expected != model.end() && expected->first == cursor.entry()->name());
     ASSERT_TRUE(expected == model.end());
-    uint64_t digest = 0;
-    for (const auto& [one, version] : model)
-      digest += InventoryBucket(one.first) == 7 ? ReplicaDigest(one.first, version, one.second) : 0;
-    ASSERT_EQ(index.Digest(7), digest);
   }
 }
 

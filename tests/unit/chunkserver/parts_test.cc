@@ -133,12 +133,12 @@ TEST_F(PartTest, IsListedScrubbedAndReported) {
   verify.set_length(1);
   EXPECT_FALSE(Call<pb::VerifyChunkResponse>(2, pb::VERIFY_CHUNK, verify).value().message.good());
 
-  meta_->want_inventory = true;
-  EXPECT_TRUE(Eventually([&] {
-    return std::ranges::any_of(meta_->buckets(), [&](const pb::InventoryBucketRequest& bucket) {
-      return bucket.replicas(0).part() == 1 &&
-             Stripe::Of(bucket.replicas(0).coding()).value() == *Stripe::Of(part_.coding());
-    });
+  pb::CompareReplicasRequest compare;
+  compare.set_most(10);
+  compare.add_ranges()->set_last(UINT64_MAX);
+  const auto listed = Order<pb::CompareReplicasResponse>(2, pb::COMPARE_REPLICAS, compare).value().message;
+  EXPECT_TRUE(std::ranges::any_of(listed.replicas(), [&](const pb::ReplicaReport& one) {
+    return one.part() == 1 && Stripe::Of(one.coding()).value() == *Stripe::Of(part_.coding());
   }));
 }
 

@@ -357,23 +357,7 @@ TEST_F(ServerTest, ASyncThatFailsIsNeverRepeatedInHope) {
   EXPECT_TRUE(Eventually([&] { return meta_->bad_reports().size() == 1; }));
 }
 
-TEST_F(ServerTest, TheInventoryIsSentWhenAskedFor) {
-  for (uint64_t c : {1, 2, 0x102}) ASSERT_TRUE(Write({0}, c, 0, "abc").has_value());
-  meta_->want_inventory = true;
-  EXPECT_TRUE(Eventually([&] { return meta_->buckets().size() >= 2; }));
-  meta_->want_inventory = false;
-  auto buckets = meta_->buckets();
-  EXPECT_EQ(buckets[0].bucket(), 1u);
-  EXPECT_EQ(buckets[0].replicas_size(), 1);
-  EXPECT_EQ(buckets[1].bucket(), 2u);
-  EXPECT_EQ(buckets[1].replicas_size(), 2);
-  EXPECT_EQ(buckets[1].replicas(0).version(), 1u);
-}
-
-TEST_F(ServerTest, AMetaserverThatComparesRangesGetsListsOfThoseThatDiffer) {
-  meta_->compares_ranges = true;
-  StopMember(0);
-  Restart(0);
+TEST_F(ServerTest, AnInventoryListsTheRangesThatDiffer) {
   for (uint64_t c : {1, 2, 0x102, 0x103, 0x104}) ASSERT_TRUE(Write({0}, c, 0, "abc").has_value());
   meta_->want_inventory = true;
   EXPECT_TRUE(Eventually([&] { return meta_->said_ready > 0; }));

@@ -129,7 +129,6 @@ TEST(ChecksumTest, IsTheSameOnAllProcessors) {
 TEST(InventoryTest, ADigestIsTheSameInAllVersions) {
   const ChunkId chunk(0x0001'0000'0000'0105);
   EXPECT_EQ(ReplicaDigest(chunk, ChunkVersion(7), InstanceId(0x0001'0000'0000'0a0b)), 0x6b951ede39ec8e37ull);
-  EXPECT_EQ(InventoryBucket(chunk), 5u);
 }
 
 TEST(ModeBitsTest, TheFirstClassThatFitsDecides) {

@@ -5,7 +5,7 @@
 
 #include "common/base/checksum.h"
 #include "common/cluster/compare_replicas.h"
-#include "common/cluster/inventory.h"
+#include "metaserver/registry/metrics.h"
 #include "tests/support/eventually.h"
 
 namespace shoal::meta {
@@ -176,10 +176,11 @@ Status FakeServer::Verify(const pb::VerifyChunkRequest& request, pb::VerifyChunk
 }
 
 Status FakeServer::Compare(const pb::CompareReplicasRequest& request, pb::CompareReplicasResponse* response) {
-  orders.push_back(fmt::format("compare from {}", request.first()));
+  if (notes_compares_) orders.push_back(fmt::format("compare from {}", request.first()));
   auto list = [this](ChunkId from, size_t max) {
     std::vector<pb::ReplicaReport> reports;
-    for (auto it = replicas.lower_bound(from.value); it != replicas.end() && reports.size() < max; ++it) {
+    const auto& all = listed ? *listed : replicas;
+    for (auto it = all.lower_bound(from.value); it != all.end() && reports.size() < max; ++it) {
       pb::ReplicaReport& report = reports.emplace_back();
       report.set_chunk(it->first);
       report.set_version(it->second.version);
@@ -220,7 +221,6 @@ pb::RegisterRequest FakeServer::Registration() const {
   request.set_host_given(!host.empty());
   request.set_rack(rack);
   request.set_start_id(start_id);
-  request.set_compares_ranges(compares_ranges);
   cluster_.loop.Sync([&] { FillDisk(request.add_disks()); });
   return request;
 }
@@ -270,35 +270,21 @@ ErrorCode FakeServer::Heartbeat(bool* want_inventory) {
   return ErrorCode::kOk;
 }
 
-int FakeServer::SendInventory() {
-  pb::InventoryDigestRequest digest;
-  digest.set_server(id);
-  std::vector<uint64_t> sums(kInventoryBuckets);
-  for (const auto& [chunk, r] : replicas) {
-    sums[InventoryBucket(ChunkId(chunk))] +=
-        ReplicaDigest(ChunkId(chunk), ChunkVersion(r.version), InstanceId(r.instance));
-  }
-  for (uint64_t sum : sums) digest.add_digests(sum);
-  auto answer = RunOn(cluster_.loop,
-                      CallTyped<pb::InventoryDigestResponse>(connection, pb::INVENTORY_DIGEST, digest, Payload(), 20s));
+void FakeServer::SayReady() {
+  pb::InventoryReadyRequest request;
+  request.set_server(id);
+  const auto answer = RunOn(
+      cluster_.loop, CallTyped<pb::InventoryReadyResponse>(connection, pb::INVENTORY_READY, request, Payload(), 20s));
   EXPECT_TRUE(answer) << ToString(answer.error());
-  if (!answer) return -1;
-  for (uint32_t bucket : answer->message.differing()) {
-    pb::InventoryBucketRequest request;
-    request.set_server(id);
-    request.set_bucket(bucket);
-    for (const auto& [chunk, r] : replicas) {
-      if (InventoryBucket(ChunkId(chunk)) != bucket) continue;
-      auto* report = request.add_replicas();
-      report->set_chunk(chunk);
-      report->set_version(r.version);
-      report->set_instance(r.instance);
-    }
-    auto done = RunOn(cluster_.loop, CallTyped<pb::InventoryBucketResponse>(connection, pb::INVENTORY_BUCKET, request,
-                                                                            Payload(), 20s));
-    EXPECT_TRUE(done) << ToString(done.error());
-  }
-  return answer->message.differing_size();
+}
+
+int FakeServer::SendInventory() {
+  const ChunkMetrics counters(cluster_.core->parts().env.metrics);
+  const uint64_t ended = counters.inventories.value(), judged = counters.judged_replicas.value();
+  cluster_.loop.Sync([this] { notes_compares_ = false; });
+  SayReady();
+  EXPECT_TRUE(cluster_.Eventually([&] { return counters.inventories.value() > ended; }));
+  return static_cast<int>(counters.judged_replicas.value() - judged);
 }
 
 void FakeServer::Die() {

@@ -50,7 +50,8 @@ class FakeServer {
   void Thaw();
   std::vector<std::string> TakeOrders();
   ErrorCode Heartbeat(bool* want_inventory = nullptr);
-  // Compares inventories as an older chunkserver does; returns the number of differing buckets.
+  void SayReady();  // for an inventory, which goes on in the background
+  // Says so, and waits until all replicas were compared once. Returns how many differed from the metadata.
   int SendInventory();
 
   uint32_t id = 0;
@@ -63,12 +64,12 @@ class FakeServer {
   std::string machine, seen_from;     // as in RegisterRequest; empty: an older server
   std::set<std::string> unreachable;  // servers, by address
   uint64_t capacity = 100ull << 30, free = 100ull << 30;
-  uint64_t replica_bytes = 0;                 // what each replica takes of `free`
-  std::map<uint64_t, FakeReplica> replicas;   // by chunk
-  std::map<int, std::deque<ErrorCode>> fail;  // by method: answers to give first
-  std::set<int> ignore;                       // methods that get no answer
+  uint64_t replica_bytes = 0;                             // what each replica takes of `free`
+  std::map<uint64_t, FakeReplica> replicas;               // by chunk
+  std::optional<std::map<uint64_t, FakeReplica>> listed;  // what inventories list instead of `replicas`
+  std::map<int, std::deque<ErrorCode>> fail;              // by method: answers to give first
+  std::set<int> ignore;                                   // methods that get no answer
   bool copies_are_behind = false;
-  bool compares_ranges = false;    // as in RegisterRequest
   std::set<uint64_t> copy_rates;   // that were ordered
   std::set<uint64_t> undroppable;  // chunks whose drops fail
   std::set<uint64_t> set_aside;    // instances of which there are only the files, or newer ones of their chunks
@@ -97,7 +98,8 @@ class FakeServer {
   std::unique_ptr<Channel> channel_;
   std::unique_ptr<EventLoop::Timer> beat_;
   bool frozen_ = false;
-  std::vector<Request> held_;  // arrived while frozen or ignored: never answered before the end
+  bool notes_compares_ = true;  // in `orders`
+  std::vector<Request> held_;   // arrived while frozen or ignored: never answered before the end
 };
 
 // A client's session. Owner: FakeCluster. Test thread.

@@ -1,5 +1,5 @@
-// Tests inventories, which compare a chunkserver's replicas with the metadata, by id ranges or (for older servers) by
-// hash buckets. They must find each difference, and burden the metaserver's event loop only with the differences.
+// Tests inventories, which compare a chunkserver's replicas with the metadata. They must find each
+// difference, and burden the metaserver's event loop only with the differences.
 #include "common/cluster/inventory.h"
 
 #include <gtest/gtest.h>
@@ -17,14 +17,8 @@ namespace {
 
 constexpr uint64_t kMadeUp = 1ull << 40;  // chunk ids from here on are invented by the tests, and belong to no file
 
-class InventoryFixture : public testing::Test {
+class Inventories : public testing::Test {
  protected:
-  FakeServer& AddServer() {
-    FakeServer& server = cluster.AddServer();
-    server.compares_ranges = by_ranges;
-    server.Connect();
-    return server;
-  }
   // Adds `count` chunks, with ids from `first`, to the metaserver's index of `server`'s replicas. If `written` is set,
   // the server also gets the replicas.
   void MakeUp(FakeServer& server, uint64_t first, uint64_t count, bool written = true) {
@@ -43,13 +37,6 @@ class InventoryFixture : public testing::Test {
       }));
     }
   }
-  void SayReady(FakeServer& server) {
-    pb::InventoryReadyRequest request;
-    request.set_server(server.id);
-    ASSERT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryReadyResponse>(server.connection, pb::INVENTORY_READY,
-                                                                          request, Payload(), 20s)));
-  }
-  void Begin(FakeServer& server) { by_ranges ? SayReady(server) : (void)server.SendInventory(); }
   bool AllHaveReported() {
     pb::StatPathRequest request;
     *request.mutable_caller() = client->caller();
@@ -61,12 +48,12 @@ class InventoryFixture : public testing::Test {
     return test::Eventually([this] { return AllHaveReported(); });
   }
   void CompareAll() {
-    for (auto& server : cluster.servers) Begin(*server);
+    for (auto& server : cluster.servers) server->SayReady();
     ASSERT_TRUE(AwaitReports());
   }
   // Sets up three servers, and a file with one written chunk that is on all three.
-  void Start() {
-    for (int i = 0; i < 3; i++) AddServer();
+  void SetUp() override {
+    for (int i = 0; i < 3; i++) cluster.AddServer();
     client = &cluster.AddClient();
     inode = client->Create("file");
     extent = client->Grant(inode).value();
@@ -85,23 +72,14 @@ class InventoryFixture : public testing::Test {
   FakeServer& first() { return *cluster.servers[0]; }
 
   FakeCluster cluster;
-  bool by_ranges = true;
   FakeClient* client = nullptr;
   uint64_t inode = 0;
   pb::Extent extent;
 };
 
-class BothInventories : public InventoryFixture, public testing::WithParamInterface<bool> {
-  void SetUp() override {
-    by_ranges = GetParam();
-    Start();
-  }
-};
-INSTANTIATE_TEST_SUITE_P(ByRanges, BothInventories, testing::Bool());
-
 // Only the 300 chunks that are allocated but not yet on their server may need individual examination, however many
 // replicas match. 20,000 replicas are more than the inventory compares in one page.
-TEST_P(BothInventories, JudgeAsMuchAfterARestartWithTenTimesTheReplicas) {
+TEST_F(Inventories, JudgeAsMuchAfterARestartWithTenTimesTheReplicas) {
   constexpr uint64_t kBeingWritten = 300;
   MakeUp(first(), 2 * kMadeUp, kBeingWritten, false);
   for (const uint64_t replicas : {2000, 20'000}) {
@@ -113,7 +91,7 @@ TEST_P(BothInventories, JudgeAsMuchAfterARestartWithTenTimesTheReplicas) {
   }
 }
 
-TEST_P(BothInventories, DoNotJudgeWhatWaitsForItsDeletion) {
+TEST_F(Inventories, DoNotJudgeWhatWaitsForItsDeletion) {
   cluster.options.drop_delay = 600s;
   Restart();
   ASSERT_TRUE(cluster.Execute([&](View& view) -> Status {
@@ -134,19 +112,19 @@ TEST_P(BothInventories, DoNotJudgeWhatWaitsForItsDeletion) {
   EXPECT_EQ(counters().judged_replicas.value(), 0u);
 }
 
-TEST_P(BothInventories, FindAMissingReplica) {
+TEST_F(Inventories, FindAMissingReplica) {
   cluster.loop.Sync([&] { first().replicas.clear(); });
-  Begin(first());
+  first().SayReady();
   EXPECT_TRUE(IsRecoveredSoon());
 }
 
-TEST_P(BothInventories, FindAReplicaThatIsAheadOfItsRecord) {
+TEST_F(Inventories, FindAReplicaThatIsAheadOfItsRecord) {
   cluster.loop.Sync([&] { first().replicas[extent.chunk()].version = 2; });
-  Begin(first());
+  first().SayReady();
   EXPECT_TRUE(IsRecoveredSoon());
 }
 
-TEST_P(BothInventories, KeepUnknownReplicasAtBothEndsOfTheIds) {
+TEST_F(Inventories, KeepUnknownReplicasAtBothEndsOfTheIds) {
   cluster.loop.Sync([&] {
     for (const uint64_t id : {uint64_t{0}, kMadeUp, UINT64_MAX}) first().replicas[id] = FakeReplica{.instance = 77};
   });
@@ -156,17 +134,13 @@ TEST_P(BothInventories, KeepUnknownReplicasAtBothEndsOfTheIds) {
   EXPECT_EQ(counters().unknown_replicas.value(), 3) << "a second inventory finds the same ones";
 }
 
-class RangeInventory : public InventoryFixture {
-  void SetUp() override { Start(); }
-};
-
-TEST_F(RangeInventory, FindsABadReplicaThatHasTheRightVersion) {
+TEST_F(Inventories, FindsABadReplicaThatHasTheRightVersion) {
   cluster.loop.Sync([&] { first().replicas[extent.chunk()].bad = true; });
-  SayReady(first());
+  first().SayReady();
   EXPECT_TRUE(IsRecoveredSoon());
 }
 
-TEST_F(RangeInventory, RepeatsOnlyThePageThatTimedOut) {
+TEST_F(Inventories, RepeatsOnlyThePageThatTimedOut) {
   MakeUp(first(), kMadeUp, 20'000);
   cluster.loop.Sync([&] {
     first().orders.clear();
@@ -179,12 +153,12 @@ TEST_F(RangeInventory, RepeatsOnlyThePageThatTimedOut) {
   EXPECT_EQ(counters().compared_replicas.value(), 20'003u);
 }
 
-TEST_F(RangeInventory, StaysOpenUntilTheServerSaysWhetherItHasAReplica) {
+TEST_F(Inventories, StaysOpenUntilTheServerSaysWhetherItHasAReplica) {
   cluster.loop.Sync([&] {
     first().replicas.clear();
     first().fail[pb::VERIFY_CHUNK].assign(1000, ErrorCode::kOverloaded);
   });
-  for (auto& server : cluster.servers) SayReady(*server);
+  for (auto& server : cluster.servers) server->SayReady();
   ASSERT_TRUE(cluster.Eventually([&] { return first().fail[pb::VERIFY_CHUNK].size() <= 998; }));
   EXPECT_FALSE(AllHaveReported());
   bool wanted = true;
@@ -195,25 +169,25 @@ TEST_F(RangeInventory, StaysOpenUntilTheServerSaysWhetherItHasAReplica) {
   EXPECT_TRUE(AwaitReports());
 }
 
-TEST_F(RangeInventory, ARepeatedPageCountsItsUnknownReplicasOnce) {
+TEST_F(Inventories, ARepeatedPageCountsItsUnknownReplicasOnce) {
   cluster.loop.Sync([&] {
     first().replicas = {{kMadeUp, FakeReplica{.instance = 77}}};
     first().fail[pb::VERIFY_CHUNK].assign(2, ErrorCode::kOverloaded);
   });
-  for (auto& server : cluster.servers) SayReady(*server);
+  for (auto& server : cluster.servers) server->SayReady();
   ASSERT_TRUE(IsRecoveredSoon());
   ASSERT_TRUE(AwaitReports());
   EXPECT_EQ(counters().unknown_replicas.value(), 1);
 }
 
-TEST_F(RangeInventory, ServersBeyondTheTurnsWaitAndKeepTheirLeases) {
-  while (cluster.servers.size() < 8) AddServer();
+TEST_F(Inventories, ServersBeyondTheTurnsWaitAndKeepTheirLeases) {
+  while (cluster.servers.size() < 8) cluster.AddServer();
   for (auto& server : cluster.servers) {
     cluster.loop.Sync([&] { server->ignore.insert(pb::COMPARE_REPLICAS); });
-    SayReady(*server);
+    server->SayReady();
   }
-  FakeServer& ninth = AddServer();
-  SayReady(ninth);
+  FakeServer& ninth = cluster.AddServer();
+  ninth.SayReady();
   bool wanted = true;
   ASSERT_EQ(ninth.Heartbeat(&wanted), ErrorCode::kOk);
   EXPECT_FALSE(wanted);
@@ -221,26 +195,6 @@ TEST_F(RangeInventory, ServersBeyondTheTurnsWaitAndKeepTheirLeases) {
   EXPECT_TRUE(ninth.TakeOrders().empty());
   first().Die();
   EXPECT_TRUE(cluster.Eventually([&] { return !ninth.orders.empty(); }));
-}
-
-TEST_F(InventoryFixture, AnOlderServerIsAskedOnlyWhileThereIsATurn) {
-  by_ranges = false;
-  Start();
-  while (cluster.servers.size() < 8) AddServer();
-  for (auto& server : cluster.servers) {
-    pb::InventoryDigestRequest digest;
-    digest.set_server(server->id);
-    for (size_t i = 0; i < kInventoryBuckets; i++) digest.add_digests(1);
-    ASSERT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryDigestResponse>(server->connection, pb::INVENTORY_DIGEST,
-                                                                           digest, Payload(), 20s)));
-  }
-  FakeServer& ninth = AddServer();
-  bool wanted = true;
-  ASSERT_EQ(ninth.Heartbeat(&wanted), ErrorCode::kOk);
-  EXPECT_FALSE(wanted);
-  EXPECT_EQ(first().SendInventory(), 0);
-  EXPECT_EQ(counters().compared_replicas.value(), 3u) << "it has gone on with the records that were read";
-  EXPECT_TRUE(test::Eventually([&] { return ninth.Heartbeat(&wanted) == ErrorCode::kOk && wanted; }));
 }
 
 // Checks the chunkserver's and the metaserver's halves of the comparison against a model. There are more differences

@@ -5,7 +5,6 @@
 
 #include "common/base/clock.h"
 #include "common/base/limits.h"
-#include "common/cluster/inventory.h"
 #include "common/proto/admin.pb.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/db/put_record.h"
@@ -129,16 +128,13 @@ TEST_F(RestoredTest, AServerThatIsBeingComparedIsWaitedForBeyondTheGrace) {
   Restore();
   FakeServer& slow = Holder(0);
   slow.Connect();
-  pb::InventoryDigestRequest digest;
-  digest.set_server(slow.id);
-  digest.mutable_digests()->Resize(kInventoryBuckets, 1);
-  ASSERT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryDigestResponse>(slow.connection, pb::INVENTORY_DIGEST, digest,
-                                                                         Payload(), 20s)));
+  cluster.loop.Sync([&] { slow.fail[pb::COMPARE_REPLICAS].assign(1000, ErrorCode::kOverloaded); });
+  slow.SayReady();
   cluster.loop.Sync([&] { cluster.options.rereplication_grace = 0s; });
   const SteadyTime some_ticks_later = Now() + 400ms;
   ASSERT_TRUE(cluster.Eventually([&] { return Now() > some_ticks_later; }));
   cluster.loop.Sync([&] { EXPECT_FALSE(cluster.core->parts().file_system.life.reconciled); });
-  slow.SendInventory();
+  cluster.loop.Sync([&] { slow.fail.clear(); });
   EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->parts().file_system.life.reconciled; }));
 }
 
@@ -147,11 +143,8 @@ TEST_F(RestoredTest, AServerWhoseComparisonStandsStillIsGivenUpWhileOthersAreCom
   FakeServer &stuck = Holder(0), &busy = Holder(1);
   stuck.Connect();
   busy.Connect();
-  pb::InventoryDigestRequest digest;
-  digest.set_server(stuck.id);
-  digest.mutable_digests()->Resize(kInventoryBuckets, 1);
-  ASSERT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryDigestResponse>(stuck.connection, pb::INVENTORY_DIGEST, digest,
-                                                                         Payload(), 20s)));
+  cluster.loop.Sync([&] { stuck.ignore.insert(pb::COMPARE_REPLICAS); });
+  stuck.SayReady();
   cluster.loop.Sync([&] {
     cluster.options.rereplication_grace = 0s;
     cluster.options.inventories_stalled = 300ms;

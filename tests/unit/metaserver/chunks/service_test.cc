@@ -3,7 +3,6 @@
 #include <linux/falloc.h>
 
 #include "common/cluster/file_flags.h"
-#include "common/cluster/inventory.h"
 #include "common/proto/lease.pb.h"
 #include "common/proto/mode.pb.h"
 #include "metaserver/registry/registry.h"
@@ -448,7 +447,7 @@ TEST_F(ServiceTest, InventoryFindsStaleUnknownAndLostReplicas) {
   // then: lost, however young the chunk is, so it is recovered without it and copied again.)
   uint64_t recorded = s.replicas[extent.chunk()].instance;
   s.replicas[extent.chunk()].instance = recorded + 1000;
-  EXPECT_EQ(s.SendInventory(), 2);
+  EXPECT_EQ(s.SendInventory(), 3);
   EXPECT_TRUE(cluster.Eventually([&] {
     auto it = s.replicas.find(extent.chunk());
     if (it == s.replicas.end() || it->second.version < 2) return false;
@@ -498,13 +497,11 @@ TEST_F(ServiceTest, InventoryKeepsWhatMayBeTheLastCopy) {
 // A server is back without the disk of its replica, and is too busy to say so when it is asked.
 TEST_F(ServiceTest, WhatMayBeTheLastCopyStaysUntilAnotherHasBeenLookedAt) {
   const auto [found, back, spare] = LeaveOneSpare();
-  cluster.loop.Sync([&] { back.fail[pb::VERIFY_CHUNK] = {ErrorCode::kOverloaded}; });
+  cluster.loop.Sync([&] { back.fail[pb::VERIFY_CHUNK].assign(1000, ErrorCode::kOverloaded); });
   EXPECT_EQ(back.SendInventory(), 1);
   EXPECT_EQ(found.SendInventory(), 1);
   EXPECT_TRUE(IsKept(found, spare));
-  bool wanted = false;
-  ASSERT_EQ(back.Heartbeat(&wanted), ErrorCode::kOk);
-  EXPECT_TRUE(wanted) << "it is asked again";
+  EXPECT_TRUE(cluster.Eventually([&] { return back.fail[pb::VERIFY_CHUNK].size() < 999; })) << "it is asked again";
 }
 
 // The same, while a recovery was under way that then changed nothing.
@@ -551,25 +548,14 @@ TEST_F(ServiceTest, AListThatIsOlderThanARaiseCostsNoReplica) {
   FakeServer& s = cluster.server(extent.replicas(0).server());
   ASSERT_TRUE(client->Report(inode, extent, s.id));
   EXPECT_EQ(cluster.Chunk(extent.chunk()).version(), 2u);
-  auto send = [&](uint32_t version) {
-    pb::InventoryBucketRequest request;
-    request.set_server(s.id);
-    request.set_bucket(InventoryBucket(ChunkId(extent.chunk())));
-    auto* report = request.add_replicas();
-    report->set_chunk(extent.chunk());
-    report->set_version(version);
-    report->set_instance(extent.replicas(0).instance());
-    EXPECT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryBucketResponse>(s.connection, pb::INVENTORY_BUCKET, request,
-                                                                           Payload(), 20s)));
-    return cluster.Chunk(extent.chunk());
-  };
-  send(1);
+  cluster.loop.Sync([&] { s.listed = {{extent.chunk(), FakeReplica{extent.replicas(0).instance(), 1}}}; });
+  EXPECT_EQ(s.SendInventory(), 1);
   ASSERT_TRUE(client->Grant(inode));  // would wait for a recovery
   EXPECT_EQ(cluster.Chunk(extent.chunk()).version(), 2u);
   EXPECT_EQ(cluster.Chunk(extent.chunk()).replicas_size(), 3);
   // One that can't be read when it is looked at goes, and one that its server knows to be bad.
   cluster.loop.Sync([&] { s.replicas[extent.chunk()].bad = true; });
-  send(1);
+  s.SendInventory();
   EXPECT_TRUE(VersionBecomes(3));
 }
 
@@ -612,59 +598,20 @@ TEST_F(ServiceTest, ASessionThatIsResumedIsNoLongerServedOnItsOldConnection) {
   });
 }
 
-TEST_F(ServiceTest, AnInventoryNamesBadReplicas) {
-  FakeServer& s = cluster.server(extent.replicas(0).server());
-  pb::InventoryBucketRequest request;
-  request.set_server(s.id);
-  request.set_bucket(InventoryBucket(ChunkId(extent.chunk())));
-  auto* report = request.add_replicas();
-  report->set_chunk(extent.chunk());
-  report->set_version(1);
-  report->set_instance(extent.replicas(0).instance());
-  report->set_bad(true);
-  EXPECT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryBucketResponse>(s.connection, pb::INVENTORY_BUCKET, request,
-                                                                         Payload(), 20s)));
-  EXPECT_TRUE(VersionBecomes(2));
-}
-
-TEST_F(ServiceTest, ABucketOfAnInventoryIsJudgedWhenAllItsPartsHaveCome) {
-  FakeServer& s = cluster.server(extent.replicas(0).server());
-  cluster.loop.Sync([&] { s.replicas[extent.chunk()].bad = true; });  // it is given up as soon as it is missed
-  pb::InventoryDigestRequest digest;
-  digest.set_server(s.id);
-  for (size_t i = 0; i < kInventoryBuckets; i++) digest.add_digests(1);
-  ASSERT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryDigestResponse>(s.connection, pb::INVENTORY_DIGEST, digest,
-                                                                         Payload(), 20s)));
-  for (const int part : {0, 1, 2}) {
-    pb::InventoryBucketRequest request;
-    request.set_server(s.id);
-    request.set_bucket(InventoryBucket(ChunkId(extent.chunk())));
-    request.set_more(part < 2);
-    if (part == 1) {
-      auto* report = request.add_replicas();
-      report->set_chunk(extent.chunk());
-      report->set_version(1);
-      report->set_instance(extent.replicas(0).instance());
-    }
-    ASSERT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryBucketResponse>(s.connection, pb::INVENTORY_BUCKET, request,
-                                                                           Payload(), 20s)));
-  }
-  ASSERT_TRUE(client->Grant(inode));  // would wait for a recovery
-  EXPECT_EQ(cluster.Chunk(extent.chunk()).version(), 1u);
-}
-
 TEST_F(ServiceTest, AnInventoryThatWasInterruptedIsAskedForAgain) {
   FakeServer& s = *cluster.servers[0];
   EXPECT_EQ(s.SendInventory(), 0);
-  s.replicas[123456] = FakeReplica{77, 1, 0, true, false};
-  pb::InventoryDigestRequest digest;
-  digest.set_server(s.id);
-  for (size_t i = 0; i < kInventoryBuckets; i++) digest.add_digests(1);
-  ASSERT_TRUE(RunOn(cluster.loop, CallTyped<pb::InventoryDigestResponse>(s.connection, pb::INVENTORY_DIGEST, digest,
-                                                                         Payload(), 20s)));
+  cluster.loop.Sync([&] {
+    s.replicas[123456] = FakeReplica{77, 1, 0, true, false};
+    s.ignore.insert(pb::COMPARE_REPLICAS);
+  });
+  s.SayReady();
+  s.Die();
+  cluster.loop.Sync([&] { s.ignore.clear(); });
+  s.Connect();
   bool wanted = false;
   ASSERT_EQ(s.Heartbeat(&wanted), ErrorCode::kOk);
-  EXPECT_TRUE(wanted);  // no bucket came
+  EXPECT_TRUE(wanted);
   EXPECT_EQ(s.SendInventory(), 1);
   ASSERT_EQ(s.Heartbeat(&wanted), ErrorCode::kOk);
   EXPECT_FALSE(wanted);
