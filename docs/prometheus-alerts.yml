@@ -97,15 +97,6 @@ groups:
           description: "Cold data keeps all its copies until: shoal policy resume"
           manual: "admin/policies.md"
 
-      - alert: ShoalOldClientsThaw
-        expr: shoal_metaserver_thawing_clients > 0 and increase(shoal_metaserver_thaws_total[1h]) > 0
-        for: 1h
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $value }} old clients turn the coded chunks that they read into copies"
-          description: "Upgrade them; to list them: shoal health POLICY_OLD_CLIENTS"
-          manual: "admin/old-releases.md"
-
       - alert: ShoalNearlyFull
         expr: shoal_metaserver_filled_bytes > 0.9 * shoal_metaserver_capacity_bytes
         for: 10m

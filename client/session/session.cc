@@ -203,12 +203,6 @@ pb::OpenSessionRequest Session::OpenRequest() {
   request.set_seen_txn(context_.txn.load());
   request.set_durable_txn(unsynced_.durable().value);
   request.set_kept_txn(unsynced_.last().value);
-  request.set_knows_standbys(true);
-  request.set_knows_areas(true);
-  request.set_knows_roots(true);
-  request.set_knows_parts(true);
-  request.set_knows_text_busy(true);
-  request.set_knows_owners(true);
   return request;
 }
 

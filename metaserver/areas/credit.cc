@@ -13,7 +13,6 @@
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/permission.h"
 #include "metaserver/sessions/hand_in.h"
-#include "metaserver/sessions/mode.h"
 #include "metaserver/sessions/slices.h"
 
 namespace shoal::meta {
@@ -52,13 +51,12 @@ Ownership OwnerOfGrowth(const pb::Caller& caller, const pb::InodeRecord& inode) 
 }  // namespace
 
 CreditLedger::CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients,
-                           const AreaTable& areas, Mode& mode, const HandIn& hand_in, Metrics& metrics)
+                           const AreaTable& areas, const HandIn& hand_in, Metrics& metrics)
     : background_(background),
       driver_(driver),
       sessions_(sessions),
       clients_(clients),
       areas_(areas),
-      mode_(mode),
       hand_in_(hand_in),
       refusals_(metrics.counter("shoal_metaserver_quota_refusals_total", "Requests that a quota refused")) {}
 
@@ -101,13 +99,11 @@ Status CreditLedger::MakeRoom(View& view, const Account& account, Amount needed)
     orphaned_.erase(orphaned);
   }
   refusals_.Add();
-  const Session* session = sessions_.Find(SessionId(view.actor()->session()));
   const std::string limit =
       bytes_fit ? fmt::format("{} files", usage.limits().max_files()) : FormatSize(usage.limits().max_bytes());
   const char* kind = account.kind == pb::OWNER_USER ? "user" : "group";
-  return Fail(session && !session->knows_areas ? ErrorCode::kNoSpace : ErrorCode::kQuota,
-              fmt::format("that would exceed the quota of {}{}: see 'shoal quota show'", limit,
-                          account.is_owner() ? fmt::format(" for {} {}", kind, account.owner) : ""));
+  return Fail(ErrorCode::kQuota, fmt::format("that would exceed the quota of {}{}: see 'shoal quota show'", limit,
+                                             account.is_owner() ? fmt::format(" for {} {}", kind, account.owner) : ""));
 }
 
 // Some growth is allowed beyond a user's or group's limit, for example by root's chown. The shares of that limit that
@@ -211,13 +207,6 @@ Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, cons
     if (needed.bytes > left.bytes || needed.files > left.files) return {};
     more.bytes = std::min(more.bytes, (left.bytes - given.bytes) / kShareOfFree);
     more.files = std::min(more.files, (left.files - given.files) / kShareOfFree);
-  }
-  // An older client does not track its share of quota (credit) per user and group, so one user could spend what was
-  // granted for another: any surplus, or the credit of a write that waits for buffer space. So grant it no surplus, and
-  // stop it from buffering writes.
-  if (response->for_owner() && !session->knows_owners) {
-    more = {};
-    if (given.bytes > 0) mode_.StopBuffering(*session);
   }
   const Amount all{given.bytes + more.bytes, given.files + more.files};
   response->set_bytes(all.bytes);

@@ -10,7 +10,6 @@
 namespace shoal::meta {
 
 class HandIn;
-class Mode;
 
 // Enforces quotas. Clients acknowledge creates and writes before the metaserver hears of them, and pay with *credit*: a
 // share of the free quota that the metaserver has granted in advance. Credit is granted only if usage plus all credit
@@ -26,7 +25,7 @@ class Mode;
 class CreditLedger {
  public:
   CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients, const AreaTable& areas,
-               Mode& mode, const HandIn& hand_in, Metrics& metrics);
+               const HandIn& hand_in, Metrics& metrics);
   void Register();
 
   // Checks an operation's usage `changes` against the quotas. Refuses the operation if it exceeds a limit, with
@@ -92,7 +91,6 @@ class CreditLedger {
   Sessions& sessions_;
   ClientCalls& clients_;
   const AreaTable& areas_;
-  Mode& mode_;
   const HandIn& hand_in_;
   std::map<Account, std::unordered_map<SessionId, Amount>> credit_;
   std::unordered_map<SessionId, Recall> recalls_;

@@ -1,11 +1,8 @@
 #include "metaserver/areas/service.h"
 
-#include <algorithm>
-
 #include "common/base/log.h"
 #include "metaserver/areas/snapshot_reaper.h"
 #include "metaserver/areas/trash_ops.h"
-#include "metaserver/namespace/quota_limits.h"
 #include "metaserver/namespace/versions.h"
 #include "metaserver/sessions/mode.h"
 
@@ -13,10 +10,6 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kBetweenChores = 250ms, kAfterFailedChore = 10s;
-// Margin in bytes for each connected client whose version predates quotas. When a quota has less free space than the
-// sum of these margins, such clients are told to stop buffering writes. The margin is meant to cover what one client
-// writes before that message arrives.
-constexpr uint64_t kNearQuota = 512 << 20;
 
 }  // namespace
 
@@ -28,8 +21,8 @@ AreaService::AreaService(const Environment& env, const Namespace& ns, FileSystem
       hand_in_(hand_in),
       client_keys_(client_keys),
       background_(env.loop, ns.driver, [this] { Tick(); }),
-      clients_(background_, ns.driver, ns.commit, ns.sessions, ns.leases, areas_),
-      credit_(background_, ns.driver, ns.sessions, clients_, areas_, ns.mode, hand_in, env.metrics),
+      clients_(background_, ns.driver, ns.sessions, ns.leases),
+      credit_(background_, ns.driver, ns.sessions, clients_, areas_, hand_in, env.metrics),
       first_count_(background_, ns.driver, ns.commit, areas_, db),
       area_ops_(env.loop, ns, areas_, primacy, journal, credit_, first_count_),
       owner_ops_(ns, areas_, primacy, journal, credit_, area_ops_),
@@ -70,7 +63,6 @@ Task<Status> AreaService::Start() {
 
 void AreaService::Tick() {
   if (background_.stopping() || hand_in_.holding()) return;
-  ns_.mode.SetQuotaNear(IsQuotaNearForOldClients());
   const bool busy = std::exchange(seen_txn_, ns_.commit.submitted()) != ns_.commit.submitted();
   if (noting_time_.due <= Now() && clock_.IsNoteDue({}, busy) && !ns_.mode.read_only())
     background_.Spawn(Run(&noting_time_));
@@ -98,16 +90,6 @@ Task<void> AreaService::Run(Chore* chore) {
   const Status done = co_await chore->run();
   if (!done && !background_.stopping()) LogWarning("{}: {}; retrying", chore->name, ToString(done.error()));
   chore->due = Now() + (done ? kBetweenChores : kAfterFailedChore);
-}
-
-bool AreaService::IsQuotaNearForOldClients() const {
-  if (areas_.quotas().empty()) return false;
-  uint64_t margin = 0;
-  for (const auto& [id, session] : ns_.sessions.all())
-    margin += session->resumed && !session->knows_areas ? kNearQuota : 0;
-  return margin > 0 && std::ranges::any_of(areas_.quotas(), [&](const auto& quota) {
-           return FreeBytes(areas_.QuotaOf(quota.first)) < margin || HasOwnerLimits(areas_.QuotaOf(quota.first));
-         });
 }
 
 }  // namespace shoal::meta

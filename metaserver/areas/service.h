@@ -36,7 +36,6 @@ class AreaService final : public Component {
   void Tick();
   Task<Status> NoteTime();
   Task<void> Run(Chore* chore);
-  bool IsQuotaNearForOldClients() const;
 
   const Namespace& ns_;
   const AreaTable& areas_;

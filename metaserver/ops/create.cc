@@ -84,7 +84,7 @@ Status OpenMade(const Namespace& ns, View& view, InodeId id, const pb::CreateReq
     TRY(TellExtents(ns, view, id, *inode, response.mutable_extents()));
   }
   TRY(TellAttr(ns, view, id, *inode, response.mutable_attr(), LeaseMode::kExclusive));  // nobody else knows of it
-  response.set_spacious(ns.mode.IsSpaciousFor(view.session()));
+  response.set_spacious(ns.mode.spacious());
   if (request.open()) CountOpen(ns, view, id, request.open_flags());
   return {};
 }
@@ -158,7 +158,7 @@ Status Open(const Namespace& ns, View& view, const pb::OpenRequest& request, pb:
   TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(id));
   TRY(TellAttr(ns, view, id, *now, response.mutable_attr(), LeaseOfOpen(*now, request.flags())));
   TRY(TellExtents(ns, view, id, *now, response.mutable_extents()));
-  response.set_spacious(ns.mode.IsSpaciousFor(view.session()));
+  response.set_spacious(ns.mode.spacious());
   CountOpen(ns, view, id, request.flags());
   return {};
 }

@@ -224,11 +224,11 @@ void Converter::Note(const Job& job, const std::vector<pb::ReplicaRecord>& piece
       damage_.AddLost(job.asked.chunk, {piece.built->lost_blocks().begin(), piece.built->lost_blocks().end()});
   }
   (shape ? counters_.coded_chunks : counters_.thawed_chunks).Add();
-  journal_.Note({.kind = shape ? EventKind::kCoded : EventKind::kThawed,
-                 .text = fmt::format("chunk {:016x}: version {} is stored as {} on {}, {}", job.asked.chunk.value,
-                                     job.version, shape ? shape.ToString() : "copies", names,
-                                     job.urgent ? "for a writer or an older client" : "by its policy"),
-                 .chunk = job.asked.chunk});
+  journal_.Note(
+      {.kind = shape ? EventKind::kCoded : EventKind::kThawed,
+       .text = fmt::format("chunk {:016x}: version {} is stored as {} on {}, {}", job.asked.chunk.value, job.version,
+                           shape ? shape.ToString() : "copies", names, job.urgent ? "for a writer" : "by its policy"),
+       .chunk = job.asked.chunk});
 }
 
 Task<void> Converter::DiscardUnused(std::shared_ptr<Job> job) {

@@ -78,18 +78,7 @@ Status Admission::CheckKey(const pb::ClientRights* rights, const Applicant& appl
   }
   Call& call = *applicant.call;
   // The handler of OPEN_SESSION itself checks that the session does not belong to another key.
-  if (applicant.method == pb::OPEN_SESSION) {
-    const auto& request = static_cast<const pb::OpenSessionRequest&>(call.request());
-    // An old client, recognized by sending no user name, would still grant root access from its cache. So refuse it if
-    // the key maps root to another user.
-    if (rights->root_squash() && applicant.connection && applicant.connection->hello().user().empty())
-      return Fail(
-          ErrorCode::kAccessDenied,
-          fmt::format("the key '{}' squashes root, which this client is too old for: upgrade it", rights->name()));
-    if (!rights->root() || request.knows_roots() || request.part()) return {};
-    return Fail(ErrorCode::kAccessDenied,
-                fmt::format("the key '{}' has a root, which this client is too old for: upgrade it", rights->name()));
-  }
+  if (applicant.method == pb::OPEN_SESSION) return {};
   if (const SessionId id = call.session()) {
     const Session* session = sessions_.Find(id);
     if (!session || !IsSessionOf(*session, *rights)) return NoSession();

@@ -54,28 +54,15 @@ Task<void> ClientCalls::AwaitEnding(Outcome outcome, SteadyTime deadline) {
 ClientCalls::Outcome ClientCalls::Begin(Session& session, pb::Method method, const Message& request) {
   if (!session.resumed || session.ending) return nullptr;
   const std::shared_ptr<Connection> connection = session.connection.lock();
-  const bool connected = connection && !connection->closed();
+  if (!connection || connection->closed()) return nullptr;
   auto outcome = std::make_shared<Ending>(background_.loop());
-  if (session.takes_leases && session.answers_early &&
-      !areas_.AllowsEarlyAnswers(session.knows_areas, session.knows_owners)) {
-    // This older client reports success to programs before the metaserver has answered, which quotas or snapshots now
-    // forbid. Only a response to OPEN_SESSION can tell it to stop, so close its connection to make it reopen the
-    // session.
-    if (connected) connection->Close({ErrorCode::kUnavailable, "quotas or snapshots need new terms for the session"});
-    return nullptr;
-  }
-  if (session.knows_areas) {
-    if (!connected) return nullptr;
-    driver_.Spawn(Await(connection->Call(method, request, Payload(), kClientCallTime), outcome));
-  } else {
-    driver_.Spawn(RecallOpen(session.id, outcome));
-  }
+  driver_.Spawn(Await(connection->Call(method, request, Payload(), kClientCallTime), outcome));
   return outcome;
 }
 
 void ClientCalls::Notify(const Session& session, pb::Method method, const Message& request) {
   const std::shared_ptr<Connection> connection = session.connection.lock();
-  if (!connection || !session.knows_areas || background_.stopping()) return;
+  if (!connection || background_.stopping()) return;
   driver_.Spawn(Await(connection->Call(method, request, Payload(), 1s), nullptr));
 }
 
@@ -84,15 +71,6 @@ Task<void> ClientCalls::Await(PendingReply pending, Outcome outcome) {
   if (!outcome) co_return;
   if (reply) outcome->status.emplace();
   else outcome->status.emplace(Fail(reply.error()));
-  outcome->changed.WakeAll();
-}
-
-Task<void> ClientCalls::RecallOpen(SessionId id, Outcome outcome) {
-  // Wait until all submitted changes are durable. Responses that permit the client to write may be waiting for that,
-  // and they must reach it before the recall of its leases does.
-  Status done = co_await commit_.Wait(commit_.submitted(), CommitLevel::kDurable);
-  if (done) done = co_await leases_.RecallOpen(id);
-  outcome->status.emplace(std::move(done));
   outcome->changed.WakeAll();
 }
 

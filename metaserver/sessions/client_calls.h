@@ -24,22 +24,15 @@ class ClientCalls {
   };
   using Outcome = std::shared_ptr<Ending>;
 
-  ClientCalls(Background& background, Driver& driver, Commit& commit, Sessions& sessions, Leases& leases,
-              const AreaTable& areas)
-      : background_(background),
-        driver_(driver),
-        commit_(commit),
-        sessions_(sessions),
-        leases_(leases),
-        areas_(areas) {}
+  ClientCalls(Background& background, Driver& driver, Sessions& sessions, Leases& leases)
+      : background_(background), driver_(driver), sessions_(sessions), leases_(leases) {}
 
   // Sends a request that makes the client flush its buffered changes, and waits for it. A client with a read-only key
-  // is not asked. A client too old for the request is instead made to stop asynchronous operations and to give up the
-  // leases of its open files. `request` must outlive the call. `attempt`, if given, keeps the attempt that is under way
-  // at the deadline, so that the next call continues to wait for it.
+  // is not asked. `request` must outlive the call. `attempt`, if given, keeps the attempt that is under way at the
+  // deadline, so that the next call continues to wait for it.
   Task<Status> WriteOut(SessionId id, pb::Method method, const Message* request, SteadyTime deadline,
                         Outcome* attempt = nullptr);
-  // Sends the request once, without waiting for the answer. Does nothing if the client is disconnected or too old.
+  // Sends the request once, without waiting for the answer. Does nothing if the client is disconnected.
   void Notify(const Session& session, pb::Method method, const Message& request);
 
  private:
@@ -47,14 +40,11 @@ class ClientCalls {
   Outcome Begin(Session& session, pb::Method method, const Message& request);
   Task<void> AwaitEnding(Outcome outcome, SteadyTime deadline);
   Task<void> Await(PendingReply pending, Outcome outcome);
-  Task<void> RecallOpen(SessionId id, Outcome outcome);
 
   Background& background_;
   Driver& driver_;
-  Commit& commit_;
   Sessions& sessions_;
   Leases& leases_;
-  const AreaTable& areas_;
 };
 
 }  // namespace shoal::meta

@@ -104,11 +104,6 @@ bool Leases::Takes(SessionId id) const {
   return session && session->takes_leases && !session->ending;
 }
 
-bool Leases::IsPaused(SessionId id) const {
-  const Session* session = sessions_.Find(id);
-  return session && session->paused;
-}
-
 bool Leases::HasExited(SessionId id) const {
   const auto gone = left_.find(id);
   if (gone == left_.end()) return false;
@@ -173,8 +168,6 @@ LeaseMode Leases::AsTold(SessionId session, InodeId id, LeaseMode held) {
 Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseMode want, bool insist,
                                uint64_t keep_below) {
   if (view.again() || view.snapshot()) return LeaseMode::kNone;
-  if (want == LeaseMode::kExclusive && !view.caller().early() && IsPaused(session))
-    return Fail(view.RetryAfter(kTryAgain).error());
   const bool recalled = !asked_.empty() && asked_.contains({session, id});
   const LeaseMode held = InForce(session, id);
   const LeaseMode leave = insist && want == LeaseMode::kExclusive ? LeaseMode::kNone : LeaseMode::kShared;
@@ -266,8 +259,7 @@ Status Leases::TellLater(View& view, SessionId session, const std::vector<InodeI
 
 bool Leases::TakeAlone(SessionId session, InodeId id) {
   const bool alone = InForce(session, id) != LeaseMode::kNone && !table_.HasOtherHolder(session, id);
-  if (!alone || IsPaused(session) || asked_.contains({session, id}) || IsSharedLately(id) || Closed(id, session))
-    return false;
+  if (!alone || asked_.contains({session, id}) || IsSharedLately(id) || Closed(id, session)) return false;
   table_.Set(session, id, LeaseMode::kExclusive);
   watched_.erase(session);
   return true;
@@ -419,17 +411,6 @@ Status Leases::NeedRecall(View& view, SessionId waiting, std::vector<Wanted> wan
 }
 
 // ---- recalling ----
-
-Task<Status> Leases::RecallOpen(SessionId id) {
-  std::vector<Wanted> wanted;
-  if (const Session* session = sessions_.Find(id)) {
-    for (const auto& [inode, count] : session->opens) {
-      if (table_.Held(id, inode) == LeaseMode::kNone) table_.Set(id, inode, LeaseMode::kShared);
-      wanted.push_back({id, inode, LeaseMode::kNone});
-    }
-  }
-  return Recall(SessionId(), std::move(wanted));
-}
 
 // Recalls the leases, and returns when no holder has more than `wanted` allows. The session `waiting` may then get
 // priority for a new lease. Has no timeout; the caller must bound the wait.

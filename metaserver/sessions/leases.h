@@ -110,8 +110,8 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // Call for a change of attributes that must take effect at once. Invalidates other clients' cached attributes
   // afterwards, without waiting for them.
   void ChangeFirst(View& view, SessionId session, InodeId id);
-  // Call before the session opens an executable file for writing, or truncates it. Fails with kTextBusy (kBusy for an
-  // older client) if another client is executing the file.
+  // Call before the session opens an executable file for writing, or truncates it. Fails with kTextBusy
+  // if another client is executing the file.
   Status CheckNotRunning(View& view, SessionId session, InodeId id);
   // Gives the exclusive lease back to a session that is flushing writes buffered under a lease that it lost, unless
   // another client holds one. Others then wait until the flush is complete; the client is not told. Requires that
@@ -150,9 +150,6 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // Returns whether the client's process seems to have exited: its connection closed, and it has not reconnected for
   // about two seconds (longer with many clients).
   bool HasExited(SessionId session) const;
-  // Makes the client flush all its open files and forget its permissions to write their chunks, even where it holds no
-  // lease.
-  Task<Status> RecallOpen(SessionId session);
   // Records that the session has connected or reconnected, and watches for the connection to close.
   void Connected(SessionId session, Connection& connection);
 
@@ -196,7 +193,6 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   void Changed(const RecordChange& change) override;
   void SessionEnded(SessionId session);
   bool Takes(SessionId session) const;
-  bool IsPaused(SessionId session) const;
   bool Closed(InodeId id, SessionId session);
   // Upgrades the session's lease to exclusive, if no other client holds one or has just competed for the inode. Returns
   // whether it did.

@@ -30,9 +30,8 @@ Task<Status> Leases::AskRunners(SessionId writer, InodeId id) {
   }
   CO_TRY(co_await Recall(SessionId(), std::move(wanted)));
   const std::vector<SessionId> runners = sessions_.OtherRunners(writer, id);
-  const Session* asker = sessions_.Find(writer);
-  if (runners.empty() || !asker) co_return Status();
-  co_return Fail(asker->knows_text_busy ? ErrorCode::kTextBusy : ErrorCode::kBusy,
+  if (runners.empty() || !sessions_.Find(writer)) co_return Status();
+  co_return Fail(ErrorCode::kTextBusy,
                  fmt::format("the file is a program that is running on {}: write a new file, and rename that",
                              sessions_.Find(runners.front())->host));
 }

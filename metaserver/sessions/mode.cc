@@ -174,27 +174,12 @@ void Mode::SetSpacious(bool spacious) {
   if (std::exchange(spacious_, spacious) != spacious) Changed();
 }
 
-void Mode::SetQuotaNear(bool near) {
-  if (std::exchange(quota_near_, near) != near) Changed();
-}
-
 void Mode::SetSharesChunks() {
   if (!std::exchange(shares_chunks_, true)) Changed();
 }
 
 void Mode::SetHasCodes() {
   if (!std::exchange(has_codes_, true)) Changed();
-}
-
-bool Mode::IsSpaciousFor(SessionId id) const {
-  const Session* session = sessions_.Find(id);
-  if (!session) return spacious_;
-  return spacious_ && !session->must_not_buffer &&
-         (has_codes_ ? session->knows_parts : !quota_near_ || session->knows_areas);
-}
-
-void Mode::StopBuffering(Session& session) {
-  if (!std::exchange(session.must_not_buffer, true)) SessionOpened(session);
 }
 
 void Mode::Changed() {
@@ -224,20 +209,17 @@ Task<void> Mode::Tell(SessionId id, std::shared_ptr<Connection> connection) {
   pb::ModeNotice notice;
   notice.set_read_only(read_only());
   if (read_only()) notice.set_reason(Why());
-  notice.set_spacious(IsSpaciousFor(id) && !KeyEndsSoon(*connection, WallClock()));
+  notice.set_spacious(spacious_ && !KeyEndsSoon(*connection, WallClock()));
   notice.set_shares_chunks(shares_chunks_);
   notice.set_has_codes(has_codes_);
-  if (Session* session = sessions_.Find(id); session && notice.spacious()) session->unbuffered = false;
   const uint64_t change = change_;
   PendingReply pending = connection->Call(pb::SET_MODE, notice, Payload(), kWriteOutTime);
   Result<Reply> reply = co_await pending;
   // If the call failed, don't retry it here. A client that lost its connection is sent the mode again when it
   // reconnects, or else its session ends.
-  const bool over = reply || reply.error().code == ErrorCode::kUnknownMethod;
-  if (!over) progress_.WakeAll();
-  if (!over || change != change_ || !sessions_.Find(id)) co_return;
+  if (!reply) progress_.WakeAll();
+  if (!reply || change != change_ || !sessions_.Find(id)) co_return;
   settled_.insert(id);
-  sessions_.Find(id)->unbuffered = !notice.spacious();
   progress_.WakeAll();
 }
 

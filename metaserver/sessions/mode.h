@@ -61,15 +61,9 @@ class Mode final : public Component {
   void SessionOpened(const Session& session);
   // There is room for all that clients can write before they hear otherwise.
   bool spacious() const { return spacious_; }
-  bool IsSpaciousFor(SessionId id) const;
   // These tell all clients, if that is news.
   void SetSpacious(bool spacious);
-  // Clients that know no quotas then buffer nothing, so that their writes can be refused.
-  void SetQuotaNear(bool near);
-  // From now on this client waits for the chunkservers in each write, as if space were short.
-  void StopBuffering(Session& session);
   void SetSharesChunks();
-  // Clients that know no parts then buffer nothing: any of their writes may need room for a whole thaw.
   void SetHasCodes();
   // What a look at the metadata's disk has found.
   void SpaceIs(const FileSystemSpace& space);
@@ -94,7 +88,7 @@ class Mode final : public Component {
   Sessions& sessions_;
   WorkQueue& pool_;
   pb::ModeRecord record_;
-  bool spacious_ = false, quota_near_ = false, shares_chunks_ = false, has_codes_ = false;
+  bool spacious_ = false, shares_chunks_ = false, has_codes_ = false;
   bool failed_ = false;  // see Commit::health
   bool disk_full_ = false;
   std::string disk_reason_;

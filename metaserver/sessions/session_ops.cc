@@ -166,8 +166,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
     sessions_.Resume(*session);
   } else {
     SessionId id;
-    const bool brief_trust = primacy_ && request.knows_standbys();
-    CO_TRY_ASSIGN(txn, co_await sessions_.Create(request, client_key, brief_trust, &id));
+    CO_TRY_ASSIGN(txn, co_await sessions_.Create(request, client_key, primacy_ != nullptr, &id));
     session = sessions_.Find(id);
     if (!session) co_return Fail(ErrorCode::kSessionEnded);
     CountTold(*session, request);
@@ -184,13 +183,6 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   session->last_seen = Now();
   session->takes_leases = request.leases();
   session->generation = request.generation();
-  session->knows_areas = request.knows_areas();
-  session->knows_parts = request.knows_parts();
-  session->knows_text_busy = request.knows_text_busy();
-  session->knows_owners = request.knows_owners();
-  // The client now supports owner quotas, so it may buffer writes again.
-  if (session->knows_owners) session->must_not_buffer = false;
-  session->answers_early = file_system_.areas.AllowsEarlyAnswers(session->knows_areas, session->knows_owners);
   if (rights) {
     session->rights = std::make_shared<const pb::ClientRights>(*rights);
     *response.mutable_rights() = *rights;
@@ -206,7 +198,7 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   if (file_system_.hash_bits == kNameHashBits) response.set_name_seed(file_system_.hash_seed);
   response.set_incarnation(env_.rpc.incarnation.load());
   response.set_max_waits(kMaxParked);
-  response.set_early(session->answers_early && !(rights && rights->mounted_root()));
+  response.set_early(!(rights && rights->mounted_root()));
   response.set_quotas(!file_system_.areas.quotas().empty());
   response.set_early_links(true);
   response.set_early_commits(true);

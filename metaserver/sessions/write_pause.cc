@@ -121,7 +121,6 @@ Task<Status> WritePause::AskAll(Job* job, pb::PauseWritesRequest::Step step, Dur
     const auto [entry, is_new] = job->participants.try_emplace(id);
     if (!entry->second.answered && !entry->second.skipped)
       ids.emplace_back(id, is_new && step == pb::PauseWritesRequest::DRAIN);
-    session->paused = step == pb::PauseWritesRequest::HOLD && !session->knows_areas;
   }
   Status all;
   TaskGroup group(background_.loop());
@@ -134,10 +133,10 @@ Task<Status> WritePause::AskAll(Job* job, pb::PauseWritesRequest::Step step, Dur
   co_return all;
 }
 
-// Returns whether the client must be asked to pause even if it holds no leases or grants. For example, an old client
-// learns only from this request that it must stop asynchronous operations.
+// Returns whether the client must be asked to pause even if it holds no leases or grants. For example, a client
+// that has not reconnected since the metaserver started may rely on some of which there is no record.
 bool WritePause::MustAnswer(const Job& job, const Session& session) const {
-  return !job.may_skip || job.surprises >= kMaxSurprises || !session.knows_areas ||
+  return !job.may_skip || job.surprises >= kMaxSurprises || !session.resumed ||
          (session.was_late && !caught_up_.contains(session.id));
 }
 
@@ -161,8 +160,6 @@ Task<void> WritePause::ExamineOrAsk(Job* job, SessionId id, pb::PauseWritesReque
 Task<void> WritePause::AskOne(Job* job, SessionId id, pb::PauseWritesRequest request, SteadyTime deadline,
                               Status* all) {
   Participant& participant = job->participants[id];
-  const Session* session = sessions_.Find(id);
-  const uint64_t before = session ? session->grants : 0;
   const SteadyTime began = Now();
   SteadyTime examine_at = began;
   ClientCalls::Outcome attempt;
@@ -173,10 +170,9 @@ Task<void> WritePause::AskOne(Job* job, SessionId id, pb::PauseWritesRequest req
     const SteadyTime until = std::min(deadline, Now() + kPromptAnswer);
     Status done = co_await clients_.WriteOut(id, pb::PAUSE_WRITES, &request, until, &attempt);
     if (done) {
-      session = sessions_.Find(id);
-      // Remember the client's count of write grants; it is asked again if the count changes. For an old client use the
-      // count from before the request, because it may keep a grant that it got while flushing.
-      if (session) participant.answered = session->knows_areas ? session->grants : before;
+      const Session* session = sessions_.Find(id);
+      // Remember the client's count of write grants; it is asked again if the count changes.
+      if (session) participant.answered = session->grants;
       if (session && session->was_late) caught_up_.insert(id);
       participant.blocks.clear();
       break;
@@ -213,7 +209,7 @@ Task<void> WritePause::Examine(Job* job, SessionId id, SteadyTime deadline, Clie
   for (const auto& [directory, file] : found->inside) participant.blocks[directory] = {file, why};
   if (!job->may_skip) co_return;
   participant.skipped = found->inside.empty();
-  if (!session->knows_areas || std::ranges::includes(participant.exempt, found->outside)) co_return;
+  if (!session->resumed || std::ranges::includes(participant.exempt, found->outside)) co_return;
   participant.exempt = std::move(found->outside);
   attempt->reset();
 }
@@ -267,7 +263,6 @@ Task<void> WritePause::Resume(Job* job) {
   std::vector<SessionId> asked;
   for (auto& [id, participant] : job->participants) {
     participant.answered.reset();
-    if (Session* session = sessions_.Find(id)) session->paused = false;
     if (std::exchange(participant.asked, false)) asked.push_back(id);
   }
   const auto notify = [this](SessionId id) {

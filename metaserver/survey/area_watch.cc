@@ -8,14 +8,13 @@
 #include "metaserver/events/paths.h"
 #include "metaserver/namespace/quota_limits.h"
 #include "metaserver/sessions/hand_in.h"
-#include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
 
 constexpr Duration kPathsEvery = 60s;
-const int kAreasListed = TestCap(20), kOldClientsListed = TestCap(20);
+const int kAreasListed = TestCap(20);
 const size_t kAreasAtOnce = TestCap<size_t>(500, 8);
 // After updating the gauges, pause this many times as long as the update took, but between 1 and 15 s.
 constexpr int kRestPerWork = 200;
@@ -99,21 +98,12 @@ Task<void> AreaWatch::Fill(pb::Overview* out) {
   all = co_await Look();
   auto& listed = *all.mutable_listed();
   for (pb::AreaInfo& area : listed) owners_.Fill(&area);
-  const bool limits = std::any_of(listed.begin(), listed.end(), [](const pb::AreaInfo& area) {
-    return area.record().quota().has_max_bytes() || HasOwnerLimits(area.record().quota());
-  });
   std::stable_sort(listed.pointer_begin(), listed.pointer_end(),
                    [](const pb::AreaInfo* a, const pb::AreaInfo* b) { return Urgency(*a) > Urgency(*b); });
   for (; listed.size() > kAreasListed; listed.RemoveLast()) {
     const pb::AreaInfo& last = listed[listed.size() - 1];
     all.set_failed_left_out(all.failed_left_out() + !last.schedule_failure().empty());
     all.set_near_left_out(all.near_left_out() + IsQuotaNear(last));
-  }
-  for (const auto& [id, session] : sessions_.all()) {
-    if (!limits || !session->resumed || session->knows_areas) continue;
-    if (all.old_clients_size() < kOldClientsListed)
-      all.add_old_clients(fmt::format("{} on {}", session->name, session->host));
-    else all.set_old_clients_left_out(all.old_clients_left_out() + 1);
   }
 }
 

@@ -449,11 +449,6 @@ void CheckAreaHealth(const pb::AreasOverview& areas, Checks& checks) {
     checks.Add("TRASH_PURGED", fmt::format("files have left the trash early for lack of space, last {} ago",
                                            FormatDuration(std::chrono::ceil<std::chrono::seconds>(age))));
   }
-  if (!areas.old_clients().empty())
-    checks.Add("QUOTA_OLD_CLIENTS",
-               Printable(fmt::format(
-                   "{}{} can exceed quotas", fmt::join(areas.old_clients(), ", "),
-                   areas.old_clients_left_out() ? fmt::format(" and {} more", areas.old_clients_left_out()) : "")));
 }
 
 void CheckChunks(const pb::Overview& overview, Checks& checks) {
@@ -519,12 +514,6 @@ void CheckPolicies(const pb::Overview& overview, Checks& checks) {
                            FormatSize(full.small_bytes())));
   }
   if (policies.paused()) checks.Add("POLICY_PAUSED", "policies are paused: nothing is coded, or moved between classes");
-  if (const uint64_t all = overview.thawing_client_count()) {
-    const uint64_t more = all - static_cast<uint64_t>(overview.thawing_clients_size());
-    checks.Add("POLICY_OLD_CLIENTS", Printable(fmt::format("coded chunks become copies when read by {}{}",
-                                                           fmt::join(overview.thawing_clients(), ", "),
-                                                           more ? fmt::format(" and {} more", more) : "")));
-  }
   std::vector<std::string> old;
   for (const auto& server : overview.status().servers()) {
     if (StateIn(server) == ServerState::kLive && !server.knows_parts()) old.push_back(server.name());

@@ -1,20 +1,11 @@
 #include "metaserver/survey/policy_watch.h"
 
-#include <fmt/format.h>
-
-#include "common/base/test_cap.h"
 #include "common/proto/events.pb.h"
 #include "common/report/policy.h"
 #include "metaserver/policy/sweeper.h"
-#include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/policy_table.h"
 
 namespace shoal::meta {
-namespace {
-
-const int kThawingClientsListed = TestCap<int>(20);
-
-}  // namespace
 
 PolicyWatch::PolicyWatch(const ChunkContext& context, Metrics& metrics, PolicySweeper& sweeper)
     : ChunkContext(context),
@@ -23,9 +14,7 @@ PolicyWatch::PolicyWatch(const ChunkContext& context, Metrics& metrics, PolicySw
       coded_bytes_(metrics.gauge("shoal_metaserver_coded_bytes", "File data in coded chunks")),
       saved_bytes_(metrics.gauge("shoal_metaserver_saved_bytes", "Disk space that coding saves against copies")),
       left_bytes_(metrics.gauge("shoal_metaserver_policy_left_bytes", "File data to convert or move for a policy")),
-      paused_(metrics.gauge("shoal_metaserver_policy_paused", "1 while storage policies are paused")),
-      thawing_clients_(
-          metrics.gauge("shoal_metaserver_thawing_clients", "Old clients that thaw the chunks they read")) {
+      paused_(metrics.gauge("shoal_metaserver_policy_paused", "1 while storage policies are paused")) {
   for (int reason = 0; reason < pb::PolicyWait::Reason_ARRAYSIZE; ++reason) {
     waiting_.push_back(&metrics.gauge("shoal_metaserver_policy_waiting_chunks",
                                       "Chunks that can't follow their policy now", Label("reason", WaitName(reason))));
@@ -35,15 +24,7 @@ PolicyWatch::PolicyWatch(const ChunkContext& context, Metrics& metrics, PolicySw
 Task<void> PolicyWatch::Refresh() { return sweeper_.Refresh(); }
 
 void PolicyWatch::Fill(pb::Overview* out) const {
-  if (!policies_.in_use()) return;
-  sweeper_.Fill(out->mutable_policies());
-  if (!policies_.has_codes()) return;
-  for (const auto& [id, session] : sessions_.all()) {
-    if (!session->resumed || session->knows_parts) continue;
-    out->set_thawing_client_count(out->thawing_client_count() + 1);
-    if (out->thawing_clients_size() < kThawingClientsListed)
-      out->add_thawing_clients(fmt::format("{} on {}", session->name, session->host));
-  }
+  if (policies_.in_use()) sweeper_.Fill(out->mutable_policies());
 }
 
 void PolicyWatch::SetGauges() {
@@ -55,7 +36,6 @@ void PolicyWatch::SetGauges() {
   saved_bytes_.Set(all.saved_bytes());
   left_bytes_.Set(static_cast<int64_t>(all.left_bytes()));
   paused_.Set(all.paused());
-  thawing_clients_.Set(static_cast<int64_t>(overview.thawing_client_count()));
   std::vector<int64_t> chunks(waiting_.size());
   for (const pb::PolicyWait& wait : all.waits()) chunks[wait.reason()] += static_cast<int64_t>(wait.chunks());
   for (size_t reason = 0; reason < chunks.size(); ++reason) waiting_[reason]->Set(chunks[reason]);

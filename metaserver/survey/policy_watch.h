@@ -30,7 +30,7 @@ class PolicyWatch : ChunkContext {
  private:
   PolicySweeper& sweeper_;
 
-  Gauge &coded_chunks_, &coded_bytes_, &saved_bytes_, &left_bytes_, &paused_, &thawing_clients_;
+  Gauge &coded_chunks_, &coded_bytes_, &saved_bytes_, &left_bytes_, &paused_;
   std::vector<Gauge*> waiting_;  // by pb::PolicyWait::Reason
 };
 

@@ -44,8 +44,6 @@ void AreaTable::FollowArea(InodeId directory, const pb::AreaRecord* record) {
   const uint64_t before = area.record.quota().id(), now = record ? record->quota().id() : 0;
   if (before != now) quotas_.erase(before);
   if (before != now && area.record.quota().has_owners()) ++ended_owner_quotas_;
-  with_group_limits_ -= HasLimits(area.record.quota().owners().groups());
-  with_group_limits_ += record && HasLimits(record->quota().owners().groups());
   if (before != now && now) quotas_[now] = directory;
   if (record) area.record = *record;
   else areas_.erase(directory);

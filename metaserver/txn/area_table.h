@@ -70,12 +70,6 @@ class AreaTable {
   bool uses_trash() const { return uses_trash_; }
   // Returns whether the file system has ever used clones or snapshots.
   bool shares_chunks() const { return uses_clones_ || uses_snapshots_; }
-  // Returns whether a client may run operations asynchronously, that is, report success before the metaserver has
-  // answered. The arguments say what the client's version supports. Without `knows_areas` it would bypass quotas and
-  // snapshots that way. Without `knows_owners` it would let a user give files to a group that is at its quota limit.
-  bool AllowsEarlyAnswers(bool knows_areas, bool knows_owners) const {
-    return (knows_areas || (!uses_snapshots_ && quotas_.empty())) && (knows_owners || with_group_limits_ == 0);
-  }
   // Returns a counter that rises whenever per-user or per-group usage records (OwnerRecord) may have outlived their
   // quota and need deleting. It is 0 if the file system never had such records.
   uint64_t ended_owner_quotas() const { return ended_owner_quotas_; }
@@ -94,7 +88,6 @@ class AreaTable {
   std::set<uint64_t> deleting_;
   std::map<uint64_t, pb::FeedState> feeds_;
   uint64_t last_snapshot_ = 0;
-  int64_t with_group_limits_ = 0;  // the number of quotas that have limits for groups
   uint64_t ended_owner_quotas_ = 0;
   bool uses_trash_ = false, uses_clones_ = false, uses_snapshots_ = false;
 };

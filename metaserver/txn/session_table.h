@@ -83,24 +83,12 @@ struct Session {
   // still send changes that it made under those leases.
   bool was_late = false;
   bool takes_leases = false;
-  bool knows_areas = false;
-  bool knows_parts = false;
-  bool knows_text_busy = false;
-  bool knows_owners = false;
-  bool must_not_buffer = false;  // the client must not buffer writes (Mode::StopBuffering)
-  bool answers_early = false;    // the client may complete operations before the metaserver has answered them
-  // The client has acknowledged a notice to stop buffering writes, as when disk space is short, and has flushed its
-  // buffered writes.
-  bool unbuffered = false;
-  // A snapshot is being taken, so the client gets no exclusive lease. Set only for an old client, which does not know
-  // snapshots.
-  bool paused = false;
   uint64_t grants = 0;  // how often this metaserver has permitted the client to write a chunk
   // The client reconnected with files still open, so it may hold leases and chunk write permissions from before a
   // restart, of which this metaserver has no record.
   bool claimed_opens = false;
-  // The client was permitted to write a chunk of a file that it does not have open. An older client keeps that
-  // permission until its writes are paused, so a snapshot must pause this client whichever files it has open.
+  // The client was permitted to write a chunk of a file that it does not have open. It may keep that permission
+  // until its writes are paused, so a snapshot must pause this client whichever files it has open.
   bool stray_grant = false;
   // The leases that the client got before a metaserver restart are no longer valid, but it may not have been told yet.
   bool leases_void = false;

@@ -131,16 +131,6 @@ Status DataOps::AddExtent(View& view, const pb::Caller& caller, InodeId id, uint
   return FillFor(view, caller, id, chunk, index, *record, 0, extents->Add());
 }
 
-// Turns an erasure-coded chunk back into replicas if the caller's client is too old to read coded chunks. Such a client
-// sees a chunk without replicas, and then asks for that chunk alone, which leads here.
-Status DataOps::ThawForOldClient(View& view, const pb::Caller& caller, InodeId id, uint64_t index) {
-  const Session* asker = sessions_.Find(SessionId(caller.session()));
-  if (!asker || asker->knows_parts) return {};
-  ChunkId chunk;
-  TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunkAt(id, index, &chunk));
-  return record && IsCoded(*record) ? recovery_.NeedReplicas(view, chunk, *record) : Status();
-}
-
 Status DataOps::FillFor(View& view, const pb::Caller& caller, InodeId id, ChunkId chunk, uint64_t index,
                         const pb::ChunkRecord& record, uint64_t lease, pb::Extent* out) const {
   servers_.FillExtent(chunk, index, record, lease, out);
@@ -218,9 +208,6 @@ Status DataOps::GetExtents(View& view, const pb::GetExtentsRequest& request, pb:
   TRY(FillAttrAndXattrs(view, request.caller(), id, *inode, response.mutable_attr()));
   if (inode->extents() == 0) return {};
   uint32_t count = std::min(std::max(request.count(), 1u), kMaxExtents);
-  if (count == 1) {
-    TRY(ThawForOldClient(view, request.caller(), id, request.first_index()));
-  }
   // Most files have no extent beyond their end, and each failed lookup takes up a cache entry. So look within the
   // file's size first, and beyond it only if some of the file's extents are still missing.
   const uint64_t within = request.first_index() ? count : std::min<uint64_t>(inode->size() / kChunkSize + 1, count);
@@ -266,25 +253,6 @@ Task<Result<TxnId>> DataOps::FindExtent(CallInfo, const pb::FindExtentRequest& r
 
 // ---- grants ----
 
-// Enforces quotas for an old client that does not check them itself: fails if the chunk at `index` would extend the
-// file and a quota is used up. Does so only once the client has stopped buffering, so that the refusal loses no write
-// that a program was told had succeeded.
-Status DataOps::CheckOldClientMayGrow(View& view, const pb::InodeRecord& inode, uint64_t index) const {
-  const Session* session = view.areas().quotas().empty() ? nullptr : sessions_.Find(view.session());
-  if (!session || session->knows_areas || !session->unbuffered || view.again()) return {};
-  if ((index + 1) * kChunkSize <= inode.size()) return {};
-  TRY_ASSIGN(const Quotas quotas, QuotasOf(view, inode));
-  const uint64_t hole = index * kChunkSize - std::min(index * kChunkSize, inode.size());
-  for (uint64_t quota : quotas) {
-    const auto [user, group] = OwnersIn(quota, inode.uid(), inode.gid());
-    for (const Account& account : {Account{quota}, user, group}) {
-      TRY_ASSIGN(const pb::OwnerUsage usage, ReadAccount(view, account));
-      if (FreeBytes(usage) <= hole) return Fail(ErrorCode::kNoSpace, "the quota is used up: see 'shoal quota show'");
-    }
-  }
-  return {};
-}
-
 // Prepares the file's last chunk, at `index`, for a write beyond it. If a dead writer may have left bytes there past
 // the end of the file, the write's commit will have to zero them, and must not fail for lack of a writable copy. So
 // copy a shared chunk now, and turn an erasure-coded one back into replicas.
@@ -308,7 +276,6 @@ Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb:
     return Fail(ErrorCode::kFileTooBig, "the offset is beyond the maximum file size");
   }
   for (uint32_t i = 0; i < count; i++) view.Want<pb::ExtentRecord>(ExtentKey(id, request.first_index() + i));
-  TRY(CheckOldClientMayGrow(view, *inode, request.first_index() + count - 1));
   if (const uint64_t last = inode->size() / kChunkSize; last < request.first_index() && !view.again()) {
     TRY(PrepareTornEnd(view, id, last));
   }
@@ -570,7 +537,6 @@ Task<Result<TxnId>> DataOps::ReportReplica(CallInfo info, const pb::ReportReplic
     TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(id, request.index()));
     if (!extent) return Fail(ErrorCode::kNoReplica, "the file no longer has that chunk: fetch its extents");
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(extent->chunk())));
-    TRY(ThawForOldClient(view, request.caller(), id, request.index()));
     // Permit writing only if the session already had that permission for this chunk. Otherwise return just the
     // location, so that the client must send GRANT_WRITE, which checks whether others have changed the file since the
     // client lost its lease.

@@ -75,7 +75,6 @@ class DataOps : ChunkContext {
   // that is changing the chunk's version, and tries one if the chunk needs it.
   Status AddExtent(View& view, const pb::Caller& caller, InodeId id, uint64_t index,
                    google::protobuf::RepeatedPtrField<pb::Extent>* extents);
-  Status ThawForOldClient(View& view, const pb::Caller& caller, InodeId id, uint64_t index);
   // Fills `out` with the chunk's location, adapted to the caller's client. Omits loopback addresses for a client on
   // another machine, and adds chunkserver access tokens if it uses a client key.
   Status FillFor(View& view, const pb::Caller& caller, InodeId id, ChunkId chunk, uint64_t index,
@@ -104,7 +103,6 @@ class DataOps : ChunkContext {
   Status CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::FsyncResponse* response);
   Status ClearWriters(View& view, const pb::FsyncRequest& request, uint64_t index, ChunkId chunk,
                       const pb::ChunkRecord& record);
-  Status CheckOldClientMayGrow(View& view, const pb::InodeRecord& inode, uint64_t index) const;
   Status CheckReport(View& view, const pb::ReportReplicaRequest& request) const;
   Task<Status> WaitForLive(ChunkId chunk, SteadyTime deadline);
 

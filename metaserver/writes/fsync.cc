@@ -103,10 +103,6 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
   const bool believed =
       !caller.read_only() && (!caller.squashed() || sessions_.CheckOpened(caller, id, *inode, kWrite).has_value());
   SessionId self(caller.session());
-  // An older client syncs the chunks in this reply one after another, and copy-on-write may meanwhile replace a chunk
-  // that it has not reached yet. So if clones or snapshots are in use, send such a client only one chunk per reply.
-  const Session* asker = sessions_.Find(self);
-  const int max_remaining = view.areas().shares_chunks() && asker && !asker->knows_areas ? 1 : kMaxRemaining;
   const std::set<uint64_t> synced(request.synced_chunks().begin(), request.synced_chunks().end());
   std::vector<uint64_t> indices(marked->begin(), marked->end());
   for (uint64_t index : indices) view.Want<pb::ExtentRecord>(ExtentKey(id, index));
@@ -128,7 +124,7 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
                               [&](uint64_t writer) { return writer != self.value; });
     // A cloned chunk counts as written by others, since the caller may have written it through another file.
     others |= record->references() > 0;
-    if (others && response->remaining_size() < max_remaining) {
+    if (others && response->remaining_size() < kMaxRemaining) {
       TRY(AddExtent(view, caller, id, index, response->mutable_remaining()));
     }
   }

@@ -13,6 +13,7 @@
 #include "common/base/clock.h"
 #include "common/proto/meta.pb.h"
 #include "common/rpc/rpc.h"
+#include "tests/support/idle_client.h"
 
 namespace shoal {
 namespace {
@@ -30,8 +31,9 @@ class BenchClient {
   BenchClient(const Address& address, const ClusterKey& key) {
     context_.key = key;
     context_.name = "neighbour_bench";
+    test::AnswerAsIdleClient(dispatcher_);
     loop_.Start();
-    loop_.Sync([&] { channel_ = std::make_unique<Channel>(loop_, context_, address); });
+    loop_.Sync([&] { channel_ = std::make_unique<Channel>(loop_, context_, address, &dispatcher_); });
     connection_ = OrExit(RunOn(loop_, channel_->Get(5s)));
     pb::OpenSessionRequest open;
     open.set_client_uuid(context_.instance);
@@ -97,6 +99,7 @@ class BenchClient {
 
   EventLoop loop_{"client"};
   RpcContext context_;
+  Dispatcher dispatcher_;
   std::unique_ptr<Channel> channel_;
   std::shared_ptr<Connection> connection_;
   uint64_t session_ = 0, directory_ = 0, sequence_ = 0;

@@ -6,6 +6,7 @@
 #include "common/base/run_on.h"
 #include "common/proto/lease.pb.h"
 #include "common/rpc/rpc.h"
+#include "tests/support/idle_client.h"
 
 namespace shoal::test {
 
@@ -20,6 +21,7 @@ class Raw {
       if (at_recall_) std::exchange(at_recall_, nullptr)();
       request.Answer(pb::RecallLeasesResponse());
     });
+    AnswerAsIdleClient(dispatcher_);
     loop_.Start();
     loop_.Sync([&] { channel_ = std::make_unique<Channel>(loop_, context_, to, &dispatcher_); });
   }
@@ -70,7 +72,6 @@ class Raw {
     pb::OpenSessionRequest request;
     request.set_client_uuid(std::to_string(reinterpret_cast<uintptr_t>(this)));
     request.set_session(session);
-    request.set_knows_roots(true);
     for (InodeId inode : locked) {
       pb::LockOwnerState* lock = request.add_locks();
       lock->set_inode(inode.value);

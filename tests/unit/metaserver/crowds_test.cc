@@ -83,7 +83,6 @@ pb::OpenSessionRequest OpeningOf(size_t client, uint64_t session = 0) {
   request.set_session(session);
   request.set_client_uuid("played-" + std::to_string(client));
   request.set_leases(true);
-  request.set_knows_areas(true);
   return request;
 }
 

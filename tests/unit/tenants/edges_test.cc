@@ -146,9 +146,6 @@ TEST_F(TenantEdges, AKeysUserNeedsNoPermissionAboveItsRoot) {
   EXPECT_TRUE(Reaches(user, ours_.file));
   EXPECT_FALSE(Reaches(user, ours_.top));
   EXPECT_EQ(Code(user, pb::SET_AREA, About<pb::SetAreaRequest>(Mkdir(user, ours_.volume, "own"))), "ACCESS_DENIED");
-  pb::OpenSessionRequest older = user.Resumption();
-  older.clear_knows_roots();
-  EXPECT_EQ(Code(user, pb::OPEN_SESSION, older), "ACCESS_DENIED");
 }
 
 TEST_F(TenantEdges, ClaimsOutsideAreDropped) {

@@ -7,6 +7,7 @@
 #include "common/cluster/compare_replicas.h"
 #include "metaserver/registry/metrics.h"
 #include "tests/support/eventually.h"
+#include "tests/support/idle_client.h"
 
 namespace shoal::meta {
 
@@ -318,13 +319,14 @@ FakeClient::FakeClient(FakeCluster& cluster) : cluster_(cluster) {
   context_.key = ClusterKey::ForTest();
   context_.role = pb::ROLE_CLIENT;
   context_.name = "client";
+  test::AnswerAsIdleClient(dispatcher_);
 }
 
 void FakeClient::Connect(std::vector<uint64_t> open_inodes, std::vector<pb::LockOwnerState> locks) {
   cluster_.loop.Sync([&] {
     if (channel_) channel_->Close();
     connection_.reset();
-    channel_ = std::make_unique<Channel>(cluster_.loop, context_, Address{"127.0.0.1", cluster_.port()}, nullptr);
+    channel_ = std::make_unique<Channel>(cluster_.loop, context_, Address{"127.0.0.1", cluster_.port()}, &dispatcher_);
   });
   auto connected = RunOn(cluster_.loop, channel_->Get(10s, true));
   ASSERT_TRUE(connected) << ToString(connected.error());

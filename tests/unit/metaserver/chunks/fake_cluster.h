@@ -129,6 +129,7 @@ class FakeClient {
  private:
   FakeCluster& cluster_;
   RpcContext context_;
+  Dispatcher dispatcher_;
   std::unique_ptr<Channel> channel_;
   std::shared_ptr<Connection> connection_;
   uint64_t sequence_ = 0;

@@ -288,8 +288,7 @@ TEST(HealthTest, QuotasAreNotesAndLostProtectionIsAWarning) {
   area.set_full_in_ns(Duration(3h).count());
   area.set_schedule_failure("a mount does not answer");
   overview.mutable_areas()->set_purged_early_ns(WallClock());
-  overview.mutable_areas()->add_old_clients("mount on old");
-  EXPECT_EQ(codes(pb::INFO), "QUOTA_NEAR QUOTA_OLD_CLIENTS ");
+  EXPECT_EQ(codes(pb::INFO), "QUOTA_NEAR ");
   EXPECT_EQ(codes(pb::WARNING), "SNAPSHOT_FAILED TRASH_PURGED ");
 }
 
