@@ -80,7 +80,7 @@ groups:
           manual: "admin/troubleshooting.md#health-codes"
 
       - alert: ShoalPolicyStuck
-        expr: shoal_metaserver_policy_waiting_chunks{reason=~"failed|no_room|old_servers|too_few_machines"} > 0
+        expr: shoal_metaserver_policy_waiting_chunks{reason=~"failed|no_room|too_few_machines"} > 0
         for: 6h
         labels: {severity: warning}
         annotations:

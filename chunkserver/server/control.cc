@@ -188,10 +188,6 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
       AdvertisedAddress(self_.advertised, self_.listening, OwnHost(here, metaservers_->address().host)));
   if (!here.empty()) request.set_seen_from(Address{here, connection->local_port()}.ToString());
   request.set_machine(self_.machine);
-  request.set_copies_shared(true);
-  request.set_knows_parts(true);
-  request.set_probes(true);
-  request.set_takes_batches(true);
   request.set_storage_class(self_.storage_class);
   request.set_host(self_.host);
   request.set_host_given(self_.host_given);

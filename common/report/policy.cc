@@ -79,7 +79,6 @@ const char* WaitName(int reason) {
     case pb::PolicyWait::REPAIR: return "repair";
     case pb::PolicyWait::SERVERS_AWAY: return "servers_away";
     case pb::PolicyWait::NO_ROOM: return "no_room";
-    case pb::PolicyWait::OLD_SERVERS: return "old_servers";
     case pb::PolicyWait::TOO_FEW_MACHINES: return "too_few_machines";
     case pb::PolicyWait::LESS_SAFE: return "less_safe";
     case pb::PolicyWait::BALANCER: return "balancer";

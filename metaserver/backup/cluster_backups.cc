@@ -155,7 +155,8 @@ ClusterBackups::Servers ClusterBackups::Choose(Servers chosen, const Servers& fa
   std::vector<const ServerEntry*> open;
   for (const auto& [id, keeper] : keepers_) {
     const ServerEntry* entry = registry.Find(id);
-    if (keeper.capable && entry && registry.TakesNew(*entry, BootNow()) && !chosen.contains(id) && !failed.contains(id))
+    if (keeper.surveyed && entry && registry.TakesNew(*entry, BootNow()) && !chosen.contains(id) &&
+        !failed.contains(id))
       open.push_back(entry);
   }
   const auto drawbacks = [&](const ServerEntry* entry) {
@@ -215,8 +216,7 @@ Task<void> ClusterBackups::Survey(ServerId server, uint64_t start_id) {
   const pb::ListBackupsRequest request;
   const auto list =
       co_await servers_.Call<pb::ListBackupsResponse>(server.value, pb::LIST_BACKUPS, request, kSurveyTime);
-  const bool older = !list && list.error().code == ErrorCode::kUnknownMethod;
-  keepers_[server] = {.start_id = list || older ? start_id : 0, .capable = !older};
+  keepers_[server] = {.start_id = list ? start_id : 0, .surveyed = true};
   for (int i = 0; list && i < list->backups_size(); ++i) {
     keepers_[server].incarnations.insert(list->backups(i).incarnation());
     const Result<BackupHeader> header = DecodeBackupHeader(list->backups(i).header(), "");

@@ -34,7 +34,7 @@ class ClusterBackups : ChunkContext {
   // What is known about one chunkserver and the metadata backups that it stores.
   struct Keeper {
     uint64_t start_id = 0;
-    bool capable = false;
+    bool surveyed = false;  // it was asked for its backups
     // The incarnations (restore counts) of the metadata for which it may have backup files.
     std::set<uint32_t> incarnations;
     // A backup on this server with changes that the last metadata restore lost, if any.

@@ -77,7 +77,6 @@ std::vector<BalanceServer> Balancer::Servers() const {
     s.rack = racks.emplace(entry.rack, racks.size()).first->second;
     s.host = hosts.emplace(entry.Domain(), hosts.size()).first->second;
     s.storage_class = classes.at(entry.storage_class);
-    s.knows_parts = entry.knows_parts;
     SpaceSum all = entry.space(), kept = entry.kept_space();
     bool live = servers_.registry().State(entry, now) == ServerState::kLive;
     s.capacity = kept.capacity;
@@ -143,7 +142,7 @@ void Balancer::NoteChanges(SteadyTime now) {
       seen = Mix(seen, value);
     const ServerEntry* entry = servers_.registry().Find(s.id);
     seen = Mix(seen, entry->disks.size() << 8 | entry->marks.draining_disks.size());
-    seen = Mix(Mix(seen, std::hash<std::string>()(entry->storage_class)), s.knows_parts);
+    seen = Mix(seen, std::hash<std::string>()(entry->storage_class));
     takers += s.room > 0 && entry->impairment == Impairment::kNone;
     if (entry->marks.draining || servers_.IsGone(s.id.value)) continue;
     racks.insert(s.rack);

@@ -202,7 +202,7 @@ class Planner {
     std::span<const ServerIndex> replicas = input_.chunks.replicas(i);
     if (std::ranges::find(replicas, t) != replicas.end()) return false;
     auto shares_host = [&](ServerIndex s) { return s != replicas[r] && servers_[s].host == servers_[t].host; };
-    return !input_.chunks.wish(i).coded || (servers_[t].knows_parts && std::ranges::none_of(replicas, shares_host));
+    return !input_.chunks.wish(i).coded || std::ranges::none_of(replicas, shares_host);
   }
   bool CanTake(ServerIndex t, uint32_t bytes, Fit fit) const {
     int64_t takes = below_[t] - static_cast<int64_t>(servers_[t].used);

@@ -75,7 +75,6 @@ struct BalanceServer {
   uint64_t used = 0;
   uint64_t room = 0;  // bytes that it can still take
   ClassIndex storage_class = 0;
-  bool knows_parts = true;
   uint64_t fixed = 0;  // of `used`: what others have filled, and no move frees
   uint64_t replicas = 0;
 };

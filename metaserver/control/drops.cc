@@ -254,8 +254,7 @@ Task<Status> DropSender::SendSome(ServerId server, Pass* pass) {
 }
 
 Task<void> DropSender::Send(ServerId server, Orders* orders, Pass* pass) {
-  const ServerEntry* entry = servers_.registry().Find(server);
-  const bool many = entry && entry->takes_batches && orders->size() >= kLeastBatchedDrops;
+  const bool many = orders->size() >= kLeastBatchedDrops;
   TaskGroup calls(background_.loop());
   for (Order& order : *orders) {
     pass->kept += order.keep_file();

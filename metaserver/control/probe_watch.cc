@@ -48,10 +48,9 @@ void ProbeWatch::Registered(ServerId server, const pb::RegisterRequest& request,
     known->second.probation.Waive();
     if (known->second.facts.before == Impairment::kSlowDisk) watched_.erase(known);
   }
-  // Don't watch a chunkserver whose version is too old to identify itself when probed.
+  // Don't watch a chunkserver that names no machine, like the tests' scripted ones, which answer no probes.
   if (request.machine().empty()) return;
   Watched& watched = watched_[server];
-  watched.facts.times_disks = watched.probes = request.probes();
   watched.reports.clear();
   if (restarted) watched.crashes.Restarted(request.crashed(), watched.heard, BootNow());
   watched.heard = watched.steady_since = watched.awake_since = BootNow();
@@ -231,7 +230,7 @@ void ProbeWatch::AssignTargets(std::span<const LinkFacts> links) {
   auto assign = [](Watched* from, Watched* to) {
     const ServerEntry &a = *from->entry, &b = *to->entry;
     const bool hidden = (a.loopback || b.loopback) && a.machine != b.machine;
-    if (!from->probes || hidden || from->targets.size() >= kMostTargets) return;
+    if (hidden || from->targets.size() >= kMostTargets) return;
     if (std::ranges::count(from->targets, b.id) == 0) from->targets.push_back(b.id);
     to->facts.has_peers |= from->steady && a.impairment == Impairment::kNone;
   };

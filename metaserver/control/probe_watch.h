@@ -40,7 +40,6 @@ class ProbeWatch : ChunkContext {
     BootTime awake_since{0};
   };
   struct Watched : Observer {
-    bool probes = false;  // the server can send probes; older versions can't
     std::vector<ServerId> targets;
     ServerFacts facts;
     BootTime disk_slow_since{0};

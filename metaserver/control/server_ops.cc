@@ -46,8 +46,8 @@ bool IsLoopbackAddress(const std::string& text) {
   return addresses && std::ranges::all_of(*addresses, [](const Address& a) { return IsLoopback(a.host); });
 }
 
-// Returns the server's failure domain: the host name if an operator has set one, else its machine id. Older servers
-// report no machine id, so their host name is used, or this machine's id if the name is this machine's.
+// Returns the server's failure domain: the host name if an operator has set one, else its machine id. Records stored by
+// early releases have no machine id, so the host name is used, or this machine's id if the name is this machine's.
 std::string DomainOf(const std::string& machine, const std::string& host, bool host_given) {
   if (!machine.empty() && !host_given) return machine;
   return host == HostName() && !host_given ? MachineId() : host;
@@ -63,9 +63,6 @@ ServerEntry EntryOfRegistered(ServerId id, const pb::RegisterRequest& request, c
   entry.host = request.host();
   entry.rack = request.rack();
   entry.version = request.version();
-  entry.copies_shared = request.copies_shared();
-  entry.takes_batches = request.takes_batches();
-  entry.knows_parts = request.knows_parts();
   entry.storage_class = request.storage_class();
   entry.machine = !request.machine().empty()    ? request.machine()
                   : IsOnThisMachine(connection) ? MachineId()
@@ -73,8 +70,7 @@ ServerEntry EntryOfRegistered(ServerId id, const pb::RegisterRequest& request, c
   entry.domain = DomainOf(request.machine(), request.host(), request.host_given());
   entry.loopback = IsLoopbackAddress(request.address());
   entry.start_id = request.start_id();
-  entry.tells_reserve = request.probes();  // reporting reserved bytes came in the same release as probes
-  entry.disks = DisksOf(request.disks(), disk_timeout, entry.tells_reserve);
+  entry.disks = DisksOf(request.disks(), disk_timeout);
   entry.joined_ns = entry.registered_ns = WallClock();
   return entry;
 }
@@ -129,7 +125,6 @@ Task<Status> ServerOps::Start() {
     entry.host = record.host();
     entry.domain = DomainOf(record.machine(), record.host(), record.host_given());
     TakeMarks(record, &entry);
-    entry.knows_parts = record.knows_parts();
     entry.version = record.version();
     entry.start_id = record.start_id();
     entry.joined_ns = record.registered_ns();
@@ -281,7 +276,6 @@ Task<Result<ServerId>> ServerOps::RecordServer(const pb::RegisterRequest* reques
     record->set_host_given(request->host_given());
     record->set_rack(request->rack());
     record->set_storage_class(request->storage_class());
-    record->set_knows_parts(request->knows_parts());
     record->set_last_seen_ns(view.now_ns());
     record->set_version(request->version());
     record->set_start_id(request->start_id());
@@ -443,7 +437,7 @@ Task<Result<TxnId>> ServerOps::Heartbeat(CallInfo info, const pb::HeartbeatReque
                                          pb::HeartbeatResponse& response) {
   ServerId id(request.server());
   ServerEntry* entry = servers_.registry().Find(id);
-  std::vector<DiskState> disks = DisksOf(request.disks(), options_.disk_timeout, entry && entry->tells_reserve);
+  std::vector<DiskState> disks = DisksOf(request.disks(), options_.disk_timeout);
   if (entry && NoteDisks(journal_, *entry, disks)) entry->want_inventory = true;
   const bool registered = entry && entry->connection == info.connection;
   if (registered) probes_.Heartbeat(request, &response);

@@ -7,7 +7,7 @@ namespace shoal {
 namespace {
 
 bool Suits(const PartSite& site, std::string_view storage_class) {
-  return site.knows_parts && (storage_class.empty() || site.storage_class == storage_class);
+  return site.takes && (storage_class.empty() || site.storage_class == storage_class);
 }
 
 }  // namespace
@@ -20,7 +20,7 @@ PartSites::PartSites(const std::vector<PartSite>& sites) {
   for (const PartSite& site : sites) {
     by_id.emplace(site.server, site);
     if (site.counts) racks.insert(site.rack);
-    if (!site.counts || !site.knows_parts) continue;
+    if (!site.counts || !site.takes) continue;
     for (const std::string& label : {std::string(), site.storage_class}) {
       if (seen.emplace(label, site.host).second) ++machines[label][site.rack];
     }

@@ -18,8 +18,8 @@ struct PartSite {
   ServerId server;
   std::string rack, host;
   std::string storage_class{};
-  bool knows_parts = true;
   bool counts = true;  // false if it is draining, was replaced, or has been unusable for the `narrow-after` time
+  bool takes = true;   // false in Fleet::present if it accepts no new data at the moment
 };
 
 // The placement requirements of an erasure-coded chunk. Must not outlive the string behind `storage_class`.
@@ -45,10 +45,10 @@ class PartSites {
 
   const PartSite* Find(ServerId server) const;  // null if the server was removed
   bool Counts(ServerId server) const { return Find(server) && Find(server)->counts; }
-  // Returns the number of racks with a usable server (PartSite::counts), of any class or version, since replicas are
+  // Returns the number of racks with a usable server (PartSite::counts), of any class, since replicas are
   // spread over all of them.
   size_t racks() const { return racks_; }
-  // Returns the number of machines with a usable server of this class that supports erasure coding.
+  // Returns the number of machines with a usable server of this class.
   uint32_t Machines(std::string_view storage_class) const;
   // Returns whether there are enough machines and racks for the k+m parts of `rules`. Ignores free space and brief
   // outages, so that the chosen code does not flap.

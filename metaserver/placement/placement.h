@@ -33,7 +33,7 @@ struct DiskState {
   bool stalled = false;  // a read or write has been pending for several seconds
   bool hung = false;     // a read or write has been pending for longer than `disk-timeout`
   std::string reason;
-  std::optional<pb::ScrubProgress> scrub;  // not reported by older chunkservers
+  std::optional<pb::ScrubProgress> scrub;
   uint64_t dataset = 0;
 
   DiskUsage usage() const { return {capacity, used, fs_capacity, fs_free, fs_reserved}; }

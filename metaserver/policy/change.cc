@@ -58,14 +58,7 @@ Status CheckCodeFits(const Fleet& fleet, const pb::PolicyRecord& policy, uint32_
   if (fleet.sites().Widest(rules)) return {};
   const Shape least{kDataWidths.front(), policy.m()};
   const std::string code = rules.shape.ToString(), group = GroupName(policy.cold());
-  const uint32_t machines = fleet.upgraded().Machines(policy.cold());
-  if (fleet.upgraded().Widest(rules)) {
-    return Fail(
-        ErrorCode::kNotSupported,
-        fmt::format(
-            "only {} of the {} machines of {} can store coded chunks: upgrade the other chunkservers ('shoal servers' shows their versions)",
-            fleet.sites().Machines(policy.cold()), machines, group));
-  }
+  const uint32_t machines = fleet.sites().Machines(policy.cold());
   if (machines < least.parts()) {
     return Fail(ErrorCode::kNotEnoughServers,
                 fmt::format("{} needs at least {} machines{}, and {} has {}: add {}{}", code, least.parts(),

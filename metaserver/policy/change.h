@@ -15,7 +15,6 @@ Result<pb::PolicyRecord> ChangePolicy(pb::PolicyRecord policy, const pb::PolicyC
 // kInvalidArgument: the erasure code is less safe than the replicas.
 // kNotFound: a storage class does not exist.
 // kNotEnoughServers: too few machines or racks.
-// kNotSupported: too few chunkservers are upgraded.
 Status CheckPolicyFits(const Fleet& fleet, const pb::PolicyRecord& policy, uint32_t copies);
 
 }  // namespace shoal::meta

@@ -12,16 +12,15 @@ uint64_t SpareRoom(const PlacementCandidate& server) {
 }
 
 Fleet::Fleet(const std::vector<Server>& servers) {
-  std::vector<PartSite> sites, upgraded, present;
+  std::vector<PartSite> sites, present;
   std::string facts;
   for (const Server& server : servers) {
     const PartSite& site = server.site;
     sites.push_back(site);
-    upgraded.emplace_back(site).knows_parts = true;
-    present.emplace_back(site).knows_parts &= server.takes;
+    present.emplace_back(site).takes = server.takes;
     if (server.live) live_.insert(site.server);
-    facts += fmt::format("{} {} {} {} {} {} {} {}\n", site.server.value, site.rack, site.host, site.storage_class,
-                         site.knows_parts, site.counts, server.live, server.takes);
+    facts += fmt::format("{} {} {} {} {} {} {}\n", site.server.value, site.rack, site.host, site.storage_class,
+                         site.counts, server.live, server.takes);
     if (!site.counts) continue;
     for (const std::string& label : std::set{std::string(), site.storage_class}) {
       Class& group = classes_[label];
@@ -33,7 +32,6 @@ Fleet::Fleet(const std::vector<Server>& servers) {
     }
   }
   sites_ = PartSites(sites);
-  upgraded_ = PartSites(upgraded);
   present_ = PartSites(present);
   digest_ = std::hash<std::string>()(facts);
 }

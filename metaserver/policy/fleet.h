@@ -41,9 +41,6 @@ class Fleet {
   static Fleet Of(const Chunkservers& servers);
 
   const PartSites& sites() const { return sites_; }
-  // Returns the servers for placing erasure-coded parts, as if all ran a version that supports parts. Used to tell
-  // whether an upgrade would let a chunk be coded.
-  const PartSites& upgraded() const { return upgraded_; }
   // Returns the servers for placing erasure-coded parts right now: those that accept no new data at the moment can't be
   // chosen.
   const PartSites& present() const { return present_; }
@@ -57,7 +54,7 @@ class Fleet {
   size_t digest() const { return digest_; }
 
  private:
-  PartSites sites_, upgraded_, present_;
+  PartSites sites_, present_;
   std::set<ServerId> live_;
   std::map<std::string, Class, std::less<>> classes_;
   size_t digest_ = 0;

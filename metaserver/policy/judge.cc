@@ -91,7 +91,6 @@ class Judgement {
   }
 
   WaitReason WhyNoShape() const {
-    if (fleet_.upgraded().Widest(RulesFor(code()))) return pb::PolicyWait::OLD_SERVERS;
     if (fleet_.sites().Widest({code(), policy_.cold(), policy_.less_safe()})) return pb::PolicyWait::LESS_SAFE;
     return pb::PolicyWait::TOO_FEW_MACHINES;
   }
@@ -140,18 +139,14 @@ class Judgement {
     const size_t sources = verdict_.shape ? verdict_.shape.k : std::max<size_t>(1, holders_.size());
     if (LiveHolders() < sources || !fleet_.present().Fits({next, policy_.cold(), verdict_.less_safe}))
       return Wait(pb::PolicyWait::SERVERS_AWAY);
-    if (CountHolders([&](ServerId s) { return fleet_.IsLive(s) && !fleet_.sites().Find(s)->knows_parts; }) > 0)
-      return Wait(pb::PolicyWait::OLD_SERVERS);
     // The data is read once for all data parts together, and once more for each parity part.
     return Work(Verdict::kConvert, facts_.bytes * (1 + next.m), policy_.cold());
   }
 
   Verdict Thaw() {
-    uint32_t all = 0, able = 0, present = 0, roomy = 0;
+    uint32_t all = 0, present = 0, roomy = 0;
     for (const Fleet::Server& server : fleet_.ClassNamed("").servers) {
       ++all;
-      if (!server.site.knows_parts) continue;
-      ++able;
       present += server.takes;
       roomy += server.takes && server.room > facts_.bytes;
     }
@@ -160,7 +155,6 @@ class Judgement {
     if (copies < copies_ && copies <= live - verdict_.shape.k) return Wait(pb::PolicyWait::TOO_FEW_MACHINES);
     verdict_.next = {};
     verdict_.copies = copies;
-    if (able < copies) return Wait(pb::PolicyWait::OLD_SERVERS);
     if (present < copies) return Wait(pb::PolicyWait::SERVERS_AWAY);
     if (roomy < copies) return Wait(pb::PolicyWait::NO_ROOM);
     return Work(Verdict::kConvert, facts_.bytes * copies, policy_.cold());

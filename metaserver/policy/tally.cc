@@ -14,7 +14,6 @@ constexpr WaitExplanation kChunkWaits[] = {
      "start them, or remove those that will not return: shoal servers"},
     {pb::PolicyWait::NO_ROOM, "too few chunkservers have room",
      "delete files and the snapshots or trash that keep them, or add disks or chunkservers"},
-    {pb::PolicyWait::OLD_SERVERS, "some chunkservers are too old for coded chunks", "upgrade them: shoal servers"},
     {pb::PolicyWait::TOO_FEW_MACHINES, "the cluster or their class has too few machines or racks",
      "check the classes and racks in 'shoal servers'; then add machines, or change the policy"},
     {pb::PolicyWait::LESS_SAFE,

@@ -38,8 +38,7 @@ ConversionTargets ChooseConversionTargets(const Fleet& fleet, std::vector<Placem
   const bool frees = verdict.next && DiskBytes(verdict.bytes, verdict.next, 0) <
                                          DiskBytes(verdict.bytes, verdict.shape, chunk.replicas_size());
   std::erase_if(candidates, [&](const PlacementCandidate& c) {
-    return c.capacity == 0 || !sites.Counts(c.server) || !sites.Find(c.server)->knows_parts ||
-           (!frees && SpareRoom(c) <= piece);
+    return c.capacity == 0 || !sites.Counts(c.server) || (!frees && SpareRoom(c) <= piece);
   });
   if (!verdict.next) return {PlaceThawed(fleet, candidates, storage_class, verdict.copies, rng)};
 

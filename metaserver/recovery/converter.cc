@@ -84,11 +84,6 @@ Status Converter::CheckIdle(const View& view, const Conversion& asked, const pb:
   if (IsCoded(record)) return {};
   const Redundancy redundancy = servers_.RedundancyOf(record, damage_);
   if (redundancy.good() < redundancy.recorded()) return Fail(ErrorCode::kUnavailable, "a copy is away or damaged");
-  for (ServerId holder : HoldersOf(record)) {
-    if (servers_.registry().Find(holder)->knows_parts) continue;
-    return Fail(ErrorCode::kNotSupported,
-                fmt::format("chunkserver {} is too old: upgrade it", servers_.NameOf(holder.value)));
-  }
   return {};
 }
 

@@ -200,8 +200,8 @@ template <typename Response>
 Task<Result<Response>> Chunkservers::Order(uint32_t server, pb::Method method,
                                            const google::protobuf::MessageLite& request, Duration timeout,
                                            bool batched) {
-  const ServerEntry* entry = batched ? registry_.Find(ServerId(server)) : nullptr;
-  if (!entry || !entry->takes_batches) co_return co_await Call<Response>(server, method, request, timeout);
+  if (!batched || !registry_.Find(ServerId(server)))
+    co_return co_await Call<Response>(server, method, request, timeout);
   CO_TRY_ASSIGN(const std::string answer, co_await batches_.Send(server, method, request.SerializeAsString(), timeout));
   Response response;
   if (!response.ParseFromString(answer))

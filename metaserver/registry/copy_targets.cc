@@ -1,7 +1,5 @@
 #include "metaserver/registry/copy_targets.h"
 
-#include <functional>
-
 #include "metaserver/namespace/versions.h"
 #include "metaserver/placement/placer.h"
 #include "metaserver/registry/room.h"
@@ -10,9 +8,8 @@ namespace shoal::meta {
 
 Result<std::vector<ServerId>> ChooseCopyTargets(Chunkservers& servers, const pb::ChunkRecord& old, uint32_t copies,
                                                 std::string_view storage_class) {
-  auto knows_how = [&](const ServerEntry& entry) { return IsCoded(old) ? entry.knows_parts : entry.copies_shared; };
   const ServerFilter is_able = [&](const ServerEntry& e) {
-    return knows_how(e) && (e.sums.keeps ? e.best_disk() : e.sums.most_room) >= HeldBytes(old);
+    return (e.sums.keeps ? e.best_disk() : e.sums.most_room) >= HeldBytes(old);
   };
   const ServerFilter holds = [&](const ServerEntry& entry) {
     return is_able(entry) && (storage_class.empty() || entry.storage_class == storage_class);
@@ -30,9 +27,6 @@ Result<std::vector<ServerId>> ChooseCopyTargets(Chunkservers& servers, const pb:
   const size_t found = chosen.size() + PlaceNeeded(servers, chosen, min_copies).size();
   if (found < min_copies) return Fail(WhyNoRoom(servers, found, min_copies));
   const char* kind = IsCoded(old) ? "coded" : "shared";
-  if (!PlaceNeeded(servers, chosen, 1, {}, std::not_fn(knows_how)).empty())
-    return Fail(ErrorCode::kNotEnoughServers,
-                fmt::format("too few live chunkservers can copy a {} chunk: upgrade the others", kind));
   return Fail(
       ErrorCode::kNoSpace,
       fmt::format("there is no room to copy a {} chunk: delete files or snapshots, or add a chunkserver", kind));

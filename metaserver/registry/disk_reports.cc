@@ -11,8 +11,7 @@
 
 namespace shoal::meta {
 
-std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::DiskReport>& reports, Duration timeout,
-                               bool tells_reserve) {
+std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::DiskReport>& reports, Duration timeout) {
   std::vector<DiskState> disks;
   disks.reserve(static_cast<size_t>(reports.size()));
   for (const pb::DiskReport& r : reports) {
@@ -25,10 +24,7 @@ std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::Disk
     d.dataset = r.dataset();
     d.fs_capacity = r.fs_capacity_bytes();
     d.fs_free = r.fs_free_bytes();
-    // An old server does not report the space reserved for root, so treat all usage that is not Shoal's as reserved.
-    // Otherwise the server would look fuller, and the balancer would move chunks to upgraded servers.
-    d.fs_reserved = tells_reserve ? r.fs_reserved_bytes()
-                                  : DiskUsage::Of(r).fs_used() - std::min(DiskUsage::Of(r).fs_used(), d.used);
+    d.fs_reserved = r.fs_reserved_bytes();
     if (r.has_free_inodes()) d.free_inodes = r.free_inodes();
     d.out_of_descriptors = r.out_of_descriptors();
     d.hidden_limit = r.hidden_limit();

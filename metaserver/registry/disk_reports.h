@@ -12,9 +12,7 @@ class Chunkservers;
 class Journal;
 
 // Converts a chunkserver's disk reports. A disk counts as hung once an I/O has waited longer than `timeout` (0: never).
-// `tells_reserve`: the server is new enough to report the space that its file systems reserve for root.
-std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::DiskReport>& reports, Duration timeout,
-                               bool tells_reserve);
+std::vector<DiskState> DisksOf(const google::protobuf::RepeatedPtrField<pb::DiskReport>& reports, Duration timeout);
 
 // Logs an event for each data directory that has failed, hung or recovered since `entry` was updated. Returns true if a
 // directory's failed state changed.

@@ -149,7 +149,7 @@ class ServerJudge {
     for (const auto& [id, other] : servers_) {
       if (other.storage_class != own.storage_class) continue;
       left_out += id != server && other.before == Impairment::kSlowDisk;
-      if (id == server || other.before != Impairment::kNone || !other.times_disks) continue;
+      if (id == server || other.before != Impairment::kNone) continue;
       ++others;
       as_slow += other.disk_is_loaded || kSlowerDisk * other.disk_time > own.disk_time;
     }

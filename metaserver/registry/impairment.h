@@ -37,7 +37,6 @@ struct ServerFacts {
   bool disk_stays_slow = false;  // whether a disk has been slow for several seconds
   // Whether a disk probe took long, a sign of load. The real latency may then be far higher than `disk_time`.
   bool disk_is_loaded = false;
-  bool times_disks = true;      // false for older servers, which don't report disk latency
   std::string storage_class{};  // disk latencies are compared only within a storage class
 };
 

@@ -43,15 +43,9 @@ struct ServerEntry {
   int64_t joined_ns = 0, registered_ns = 0;  // wall-clock times of the first and the latest registration
   // Fields from the server's latest registration or heartbeat.
   std::string version;
-  std::string machine;         // the machine's id; servers on one machine may share file systems
-  std::string domain;          // the failure domain: the machine, or `host` if an operator has set that
-  bool loopback = false;       // the server's address is reachable only from its own machine
-  bool copies_shared = false;  // the server can copy a replica into a different chunk
-  bool takes_batches = false;  // the server accepts several requests in one ORDERS message
-  bool tells_reserve = false;  // the server's disk reports include fs_reserved_bytes
-  // The server supports erasure-coded parts. Also stored in the database, so that the choice of k+m does not change
-  // while the server is absent.
-  bool knows_parts = false;
+  std::string machine;    // the machine's id; servers on one machine may share file systems
+  std::string domain;     // the failure domain: the machine, or `host` if an operator has set that
+  bool loopback = false;  // the server's address is reachable only from its own machine
   uint64_t start_id = 0;
   int64_t restarted_ns = 0;  // wall-clock time at which it last registered as a new process; 0: never seen
   std::vector<DiskState> disks;

@@ -135,8 +135,7 @@ bool ServerPicker::HasFailed(ChunkId chunk, ServerId target) const {
 std::vector<PlacementCandidate> ServerPicker::NearForParts(const std::vector<ServerId>& others, size_t count,
                                                            const Placer::PartNeeds& needs, const ServerFilter& allowed,
                                                            BootTime now, std::mt19937_64& rng) const {
-  const ServerFilter able = [&](const ServerEntry& entry) { return entry.knows_parts && (!allowed || allowed(entry)); };
-  const std::vector<ServerId> servers = PlacerAt(now).Parts(FactsAt(now, able), others, count, needs, rng);
+  const std::vector<ServerId> servers = PlacerAt(now).Parts(FactsAt(now, allowed), others, count, needs, rng);
   if (servers.size() < count) return {};
   return CandidatesAmong(servers, now, needs.storage_class);
 }

@@ -164,8 +164,8 @@ bool ChunkCount::AreFew() const { return totals_.chunks <= kFewChunks; }
 size_t ChunkCount::HashOfLayout() const {
   std::string layout = std::to_string(policies_.all().size());
   for (const auto& [id, e] : servers_.registry().all()) {
-    fmt::format_to(std::back_inserter(layout), "\n{} {} {} {} {} {}", id.value, e.rack, e.Domain(), e.storage_class,
-                   e.knows_parts, e.IsEmptied() || servers_.IsGone(id.value));
+    fmt::format_to(std::back_inserter(layout), "\n{} {} {} {} {}", id.value, e.rack, e.Domain(), e.storage_class,
+                   e.IsEmptied() || servers_.IsGone(id.value));
   }
   return std::hash<std::string>()(layout);
 }

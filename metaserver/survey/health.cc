@@ -514,12 +514,6 @@ void CheckPolicies(const pb::Overview& overview, Checks& checks) {
                            FormatSize(full.small_bytes())));
   }
   if (policies.paused()) checks.Add("POLICY_PAUSED", "policies are paused: nothing is coded, or moved between classes");
-  std::vector<std::string> old;
-  for (const auto& server : overview.status().servers()) {
-    if (StateIn(server) == ServerState::kLive && !server.knows_parts()) old.push_back(server.name());
-  }
-  if (!old.empty() && policies.coded_chunks() + policies.left_chunks() > 0)
-    checks.Add("POLICY_OLD_SERVERS", fmt::format("{} can't store parts", FirstOf(old)));
 }
 
 void CheckBalance(const pb::ClusterStatusResponse& status, const pb::RebalanceResponse& balance, Checks& checks) {

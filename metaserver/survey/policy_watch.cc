@@ -16,8 +16,10 @@ PolicyWatch::PolicyWatch(const ChunkContext& context, Metrics& metrics, PolicySw
       left_bytes_(metrics.gauge("shoal_metaserver_policy_left_bytes", "File data to convert or move for a policy")),
       paused_(metrics.gauge("shoal_metaserver_policy_paused", "1 while storage policies are paused")) {
   for (int reason = 0; reason < pb::PolicyWait::Reason_ARRAYSIZE; ++reason) {
-    waiting_.push_back(&metrics.gauge("shoal_metaserver_policy_waiting_chunks",
-                                      "Chunks that can't follow their policy now", Label("reason", WaitName(reason))));
+    if (!pb::PolicyWait::Reason_IsValid(reason)) continue;
+    waiting_.emplace(
+        reason, &metrics.gauge("shoal_metaserver_policy_waiting_chunks", "Chunks that can't follow their policy now",
+                               Label("reason", WaitName(reason))));
   }
 }
 
@@ -36,9 +38,9 @@ void PolicyWatch::SetGauges() {
   saved_bytes_.Set(all.saved_bytes());
   left_bytes_.Set(static_cast<int64_t>(all.left_bytes()));
   paused_.Set(all.paused());
-  std::vector<int64_t> chunks(waiting_.size());
+  std::map<int, int64_t> chunks;
   for (const pb::PolicyWait& wait : all.waits()) chunks[wait.reason()] += static_cast<int64_t>(wait.chunks());
-  for (size_t reason = 0; reason < chunks.size(); ++reason) waiting_[reason]->Set(chunks[reason]);
+  for (const auto& [reason, gauge] : waiting_) gauge->Set(chunks[reason]);
 }
 
 }  // namespace shoal::meta

@@ -1,7 +1,7 @@
 // PolicyWatch: reports the state of storage policies in the cluster overview and in the metrics.
 #pragma once
 
-#include <vector>
+#include <map>
 
 #include "common/base/metrics.h"
 #include "common/base/task.h"
@@ -31,7 +31,7 @@ class PolicyWatch : ChunkContext {
   PolicySweeper& sweeper_;
 
   Gauge &coded_chunks_, &coded_bytes_, &saved_bytes_, &left_bytes_, &paused_;
-  std::vector<Gauge*> waiting_;  // by pb::PolicyWait::Reason
+  std::map<int, Gauge*> waiting_;  // by pb::PolicyWait::Reason
 };
 
 }  // namespace shoal::meta

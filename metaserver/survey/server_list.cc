@@ -28,7 +28,6 @@ pb::ServerStatus* AddServerStatus(const Chunkservers& servers, const ServerEntry
   out->set_host(entry.host);
   out->set_rack(entry.rack);
   out->set_storage_class(entry.storage_class);
-  out->set_knows_parts(entry.knows_parts);
   const ServerState state = servers.registry().State(entry, now);
   out->set_state(
       WordOf(state != ServerState::kLive && servers.InMaintenance(entry) ? ServerState::kMaintenance : state));

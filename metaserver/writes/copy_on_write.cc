@@ -42,16 +42,7 @@ Task<Status> CopyOnWrite::Start() {
 Status CopyOnWrite::CheckCanShare() const {
   if (!life_.reconciled || servers_.StartingUp())
     return Fail(ErrorCode::kNotReady, "the chunkservers have not all reported since the metaserver started");
-  const uint32_t min_copies = servers_.MinCopies(UINT32_MAX);
-  size_t able = 0;
-  const ServerEntry* old = nullptr;
-  for (const auto& [id, entry] : servers_.registry().all()) {
-    if (entry.copies_shared && ++able >= min_copies) return {};
-    if (entry.registered_here && !entry.copies_shared) old = &entry;
-  }
-  if (!old) return {};
-  return Fail(ErrorCode::kNotSupported,
-              fmt::format("chunkserver {} is too old for clones and snapshots: upgrade it", Printable(old->name)));
+  return {};
 }
 
 int64_t CopyOnWrite::KeptAfter(int64_t begin_ns) const {
@@ -69,7 +60,7 @@ Result<bool> CopyOnWrite::MustCopy(View& view, InodeId id, const pb::ExtentRecor
     const ServerEntry* holder = servers_.registry().Find(ServerId(piece.server()));
     if (!holder || !servers_.IsLive(piece.server())) return false;
     const bool works = !std::ranges::all_of(holder->disks, &DiskState::failed);
-    return !holder->copies_shared || IsShortOfRoom(holder) || (works && holder->best_disk() < HeldBytes(chunk));
+    return IsShortOfRoom(holder) || (works && holder->best_disk() < HeldBytes(chunk));
   });
 }
 

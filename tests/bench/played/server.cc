@@ -107,10 +107,6 @@ Task<Status> PlayedServer::Register(std::shared_ptr<Connection> connection) {
   request.set_version(Version());
   request.set_start_id(1);
   request.set_incarnation(context_.incarnation);
-  request.set_copies_shared(true);
-  request.set_knows_parts(true);
-  request.set_probes(true);
-  request.set_takes_batches(true);
   ReportDisks(request.mutable_disks());
   compared_ = false;
   const SteadyTime sent = Now();

@@ -20,7 +20,6 @@ constexpr Duration kTellEvery = 10s;  // interval of progress messages when ther
 bool NeedsOperator(const pb::PolicyWait& wait) {
   switch (wait.reason()) {
     case pb::PolicyWait::PAUSED:
-    case pb::PolicyWait::OLD_SERVERS:
     case pb::PolicyWait::TOO_FEW_MACHINES:
     case pb::PolicyWait::LESS_SAFE:
     case pb::PolicyWait::BALANCER: return true;

@@ -53,7 +53,7 @@ class PlannerWithPolicies : public testing::Test {
       EXPECT_TRUE(may_worsen || TooManyInRacks(on, wish.per_rack) <= before);
       const BalanceServer& to = input.servers[move.to];
       const auto on_host = std::ranges::count_if(on, [&](ServerIndex s) { return input.servers[s].host == to.host; });
-      EXPECT_TRUE(!wish.coded || (move.part && on_host == 1 && to.knows_parts));
+      EXPECT_TRUE(!wish.coded || (move.part && on_host == 1));
     }
     return plan;
   }
@@ -61,13 +61,11 @@ class PlannerWithPolicies : public testing::Test {
   BalanceInput input;
 };
 
-TEST_F(PlannerWithPolicies, PartsFillNewServersThatKnowThem) {
-  AddServers(12);
+TEST_F(PlannerWithPolicies, PartsFillNewServers) {
+  AddServers(11);
   AddChunks(600, {0, 1, 2, 3, 4, 5}, kInOneRack);
-  input.servers[11].knows_parts = false;
   Plan();
   for (size_t s = 6; s < 11; ++s) EXPECT_NEAR(Pieces(s), 300, 30);
-  EXPECT_EQ(Pieces(11), 0);
 }
 
 TEST_F(PlannerWithPolicies, CrowdedMachinesAndRacksAreMended) {
@@ -147,7 +145,6 @@ TEST_F(PlannerWithPolicies, PlansComeToRestOnRandomClusters) {
       s.host = static_cast<uint16_t>(rng() % 16);
       s.rack = static_cast<uint16_t>(s.host % (1 + seed % 4));
       s.storage_class = static_cast<ClassIndex>(s.id.value % 3);
-      s.knows_parts = rng() % 10 != 0;
       if (rng() % 5 == 0) s.role = rng() % 2 ? BalanceRole::kDraining : BalanceRole::kClosed;
     }
     Places all(input.servers.size());

@@ -71,34 +71,56 @@ FakeServer::FakeServer(FakeCluster& cluster, std::string server_name)
       pb::VERIFY_CHUNK, [this](const auto& request, auto* response) { return Verify(request, response); });
   On<pb::ScrubReplicaRequest, pb::ScrubReplicaResponse>(
       pb::SCRUB_REPLICA, [this](const auto& request, auto* response) { return Scrub(request, response); });
+  dispatcher_.On(pb::ORDERS, [this](Request request) { RunBatch(std::move(request)); });
 }
 
 template <typename Req, typename Resp>
 void FakeServer::On(pb::Method method, std::function<Status(const Req&, Resp*)> handle) {
-  dispatcher_.On(method, [this, method, handle](Request request) {
-    if (frozen_ || ignore.contains(method)) {
-      held_.push_back(std::move(request));
-      return;
-    }
-    auto& failures = fail[method];
-    if (!failures.empty()) {
-      ErrorCode code = failures.front();
-      failures.pop_front();
-      request.AnswerError(Error{code, "as the test says"});
-      return;
-    }
+  handlers_[method] = [handle](std::string_view bytes) -> Result<std::string> {
     Req message;
-    ASSERT_TRUE(request.Parse(message));
+    CHECK(message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())));
     Resp response;
-    size_t before = orders.size();
-    Status status = handle(message, &response);
-    if (on_order && orders.size() > before) on_order(orders.back());
-    if (status) {
-      request.Answer(response);
-    } else {
-      request.AnswerError(status.error());
-    }
+    TRY(handle(message, &response));
+    return response.SerializeAsString();
+  };
+  dispatcher_.On(method, [this, method](Request request) {
+    if (frozen_ || ignore.contains(method)) return held_.push_back(std::move(request));
+    const Result<std::string> response = Run(method, request.message().view());
+    if (response) request.AnswerRaw(ErrorCode::kOk, *response);
+    else request.AnswerError(response.error());
   });
+}
+
+Result<std::string> FakeServer::Run(pb::Method method, std::string_view request) {
+  if (auto& failures = fail[method]; !failures.empty()) {
+    const ErrorCode code = failures.front();
+    failures.pop_front();
+    return Fail(code, "as the test says");
+  }
+  const size_t before = orders.size();
+  Result<std::string> response = handlers_.at(method)(request);
+  if (on_order && orders.size() > before) on_order(orders.back());
+  return response;
+}
+
+void FakeServer::RunBatch(Request request) {
+  pb::OrdersRequest batch;
+  ASSERT_TRUE(request.Parse(batch));
+  pb::OrdersResponse response;
+  for (const pb::OrdersRequest::Order& order : batch.orders()) {
+    if (frozen_ || ignore.contains(static_cast<int>(order.method()))) continue;
+    const Result<std::string> done = Run(static_cast<pb::Method>(order.method()), order.request());
+    pb::ErrorDetail detail;
+    if (!done) detail.set_message(done.error().message);
+    pb::OrdersResponse::Answer& answer = *response.add_answers();
+    answer.set_id(order.id());
+    answer.set_status(done ? 0 : static_cast<uint32_t>(done.error().code));
+    answer.set_response(done ? *done : detail.SerializeAsString());
+  }
+  if (response.answers_size() > 0) return request.Answer(response);
+  // The metaserver calls again at once while answers are missing.
+  const auto waiting = std::make_shared<Request>(std::move(request));
+  empty_batch_ = cluster_.loop.RunAfter(50ms, [waiting] { waiting->Answer(pb::OrdersResponse()); });
 }
 
 Status FakeServer::Freeze(const pb::FreezeReplicaRequest& request, pb::FreezeReplicaResponse* response) {
@@ -291,6 +313,7 @@ int FakeServer::SendInventory() {
 void FakeServer::Die() {
   cluster_.loop.Sync([&] {
     beat_.reset();
+    empty_batch_.reset();
     held_.clear();
     if (channel_) channel_->Close();
     channel_.reset();

@@ -61,7 +61,7 @@ class FakeServer {
   std::string name, rack;
   std::string address;                // empty: NAME:1
   std::string host;                   // that an operator has given; empty: none
-  std::string machine, seen_from;     // as in RegisterRequest; empty: an older server
+  std::string machine, seen_from;     // as in RegisterRequest
   std::set<std::string> unreachable;  // servers, by address
   uint64_t capacity = 100ull << 30, free = 100ull << 30;
   uint64_t replica_bytes = 0;                             // what each replica takes of `free`
@@ -78,7 +78,9 @@ class FakeServer {
   std::shared_ptr<Connection> connection;
 
  private:
-  void Answer(pb::Method method);
+  // Carries out one request, and returns the serialized response.
+  Result<std::string> Run(pb::Method method, std::string_view request);
+  void RunBatch(Request request);
   void Beat();
   pb::RegisterRequest Registration() const;
   void FillUnreachable(google::protobuf::RepeatedPtrField<pb::Unreachable>* out) const;
@@ -95,8 +97,9 @@ class FakeServer {
   FakeCluster& cluster_;
   RpcContext context_;
   Dispatcher dispatcher_;
+  std::map<int, std::function<Result<std::string>(std::string_view)>> handlers_;  // by method
   std::unique_ptr<Channel> channel_;
-  std::unique_ptr<EventLoop::Timer> beat_;
+  std::unique_ptr<EventLoop::Timer> beat_, empty_batch_;
   bool frozen_ = false;
   bool notes_compares_ = true;  // in `orders`
   std::vector<Request> held_;   // arrived while frozen or ignored: never answered before the end

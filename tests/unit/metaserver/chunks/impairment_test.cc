@@ -123,12 +123,10 @@ TEST(JudgeServers, DisksAreComparedWithinTheirClass) {
 }
 
 TEST(JudgeServers, OnlyDisksThatAreKnownToBeFastShowThatOneIsSlow) {
-  for (const ServerFacts& others : {ServerFacts{.disk_time = 900ms, .disk_is_loaded = true}, {.times_disks = false}}) {
-    ProbedMesh mesh(5);
-    for (auto& [id, facts] : mesh.servers) facts = others;
-    mesh.servers[ServerId(1)] = {.disk_time = 5200ms, .disk_stays_slow = true};
-    EXPECT_EQ(mesh.Of(1).impairment, Impairment::kNone);
-  }
+  ProbedMesh mesh(5);
+  for (auto& [id, facts] : mesh.servers) facts = {.disk_time = 900ms, .disk_is_loaded = true};
+  mesh.servers[ServerId(1)] = {.disk_time = 5200ms, .disk_stays_slow = true};
+  EXPECT_EQ(mesh.Of(1).impairment, Impairment::kNone);
 }
 
 TEST(JudgeServers, MeasuresTheBandwidthOfALaggingServerButNotOfADistantOne) {

@@ -31,7 +31,6 @@ class PlayedFleet {
     entry.host = host.empty() ? entry.name : std::move(host);
     entry.rack = std::move(rack);
     entry.storage_class = std::move(storage_class);
-    entry.knows_parts = true;
     entry.disks.resize(disks);
     for (size_t i = 0; i < disks; ++i) {
       DiskState& disk = entry.disks[i];

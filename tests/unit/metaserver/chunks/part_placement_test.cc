@@ -41,11 +41,11 @@ TEST_F(PartPlacement, TheCodeWidensWithTheMachines) {
   EXPECT_EQ(Width({}), 0u);
 }
 
-TEST_F(PartPlacement, OnlyUpgradedMachinesThatStayCount) {
+TEST_F(PartPlacement, OnlyMachinesThatTakeDataAndStayCount) {
   Add(6);
   sites[0].host = sites[1].host;
   EXPECT_EQ(Width(), 3u);
-  sites[2].knows_parts = false;
+  sites[2].takes = false;
   EXPECT_EQ(Width(), 2u);
   sites[3].counts = false;
   EXPECT_EQ(Width(), 0u);
@@ -76,7 +76,7 @@ TEST_F(PartPlacement, WhatFitsIsPlacedByTheRules) {
     std::map<std::string, uint32_t> in_rack, on_host;
     for (ServerId server : placed) {
       const PartSite& s = *all.Find(server);
-      EXPECT_TRUE(s.knows_parts && s.storage_class == "hdd" && ++on_host[s.host] == 1);
+      EXPECT_TRUE(s.takes && s.storage_class == "hdd" && ++on_host[s.host] == 1);
       EXPECT_TRUE(rules.less_safe || all.racks() == 1 || ++in_rack[s.rack] <= rules.shape.m);
     }
     EXPECT_FALSE(all.ExcessOf(placed, rules));

@@ -219,19 +219,17 @@ TEST(Registry, PlacementSeesPromisesUntilTheNextReport) {
   EXPECT_EQ(reg.Candidates(kStart + 1s)[0].free, 0u);  // a failed directory has no room
 }
 
-TEST(DisksOf, TheReserveOfAnOlderServersFileSystemIsNotFilled) {
+TEST(DisksOf, OtherFilesFillAFileSystemButItsReserveDoesNot) {
   google::protobuf::RepeatedPtrField<pb::DiskReport> reports;
   pb::DiskReport& empty = *reports.Add();
   empty.set_capacity_bytes(100);
   empty.set_fs_capacity_bytes(100);
   empty.set_fs_free_bytes(95);
-  ServerEntry older, newer;
-  older.disks = meta::DisksOf(reports, 30s, false);
-  newer.disks = meta::DisksOf(reports, 30s, true);
-  older.Sum();
-  newer.Sum();
-  EXPECT_EQ(older.space().filled, 0u);
-  EXPECT_EQ(newer.space().filled, 5u);
+  empty.set_fs_reserved_bytes(3);
+  ServerEntry server;
+  server.disks = meta::DisksOf(reports, 30s);
+  server.Sum();
+  EXPECT_EQ(server.space().filled, 2u);
 }
 
 }  // namespace

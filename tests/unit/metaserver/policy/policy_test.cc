@@ -209,10 +209,6 @@ TEST_F(PolicyTest, RefusalsSayWhatWouldWork) {
   Machines(6);
   servers_[0].site.rack = "other";
   EXPECT_TRUE(IsRefused("more racks"));
-  Machines(4);
-  servers_[3].site.knows_parts = false;
-  EXPECT_TRUE(IsRefused("upgrade"));
-  EXPECT_EQ(Next(), "OLD_SERVERS");
   Machines(6);
   Want(4, 1);
   EXPECT_TRUE(IsRefused("use --code 4+2"));
