@@ -9,6 +9,7 @@
 #include "common/proto/standby.pb.h"
 #include "common/report/numbers.h"
 #include "common/report/table.h"
+#include "common/rpc/rpc.h"
 
 namespace shoal {
 namespace {
@@ -110,7 +111,7 @@ nlohmann::ordered_json StandbysJson(const pb::StandbyStatusResponse& status) {
                        {"copied_bytes", one.condition().copied_bytes()},
                        {"silent_seconds", static_cast<double>(one.silent_ms()) / 1000},
                        {"version", one.condition().version()},
-                       {"protocol", one.condition().protocol()},
+                       {"protocol", one.condition().version().empty() ? 0 : kWireVersion},
                        {"short_of_space", one.condition().short_of_space()},
                        {"damage", one.condition().damage()},
                        {"verifying", one.condition().verifying()},

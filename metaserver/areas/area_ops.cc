@@ -207,14 +207,14 @@ Status AreaOps::Change(View& view, const pb::SetAreaRequest& request) {
   if (!trash && !schedule && !SetsQuota(request) && !request.feed() && !areas_.Find(directory)) return {};
   TRY_ASSIGN(pb::AreaRecord * area, MakeArea(ns_, view, directory));
   if (trash) {
-    TRY(UseFeature(view, kTrashFeature, primacy_));
+    TRY(UseFeature(view, kTrashFeature));
     if (!area->has_trash()) area->mutable_trash()->set_keep_ns(kDefaultKeep.count());
     if (request.has_trash_keep_ns()) area->mutable_trash()->set_keep_ns(request.trash_keep_ns());
     area->mutable_trash()->set_on(request.trash());
   }
   TRY(ChangeQuota(view, request, area));
   if (request.feed()) {
-    TRY(UseFeature(view, kFeedsFeature, primacy_));
+    TRY(UseFeature(view, kFeedsFeature));
   }
   ChangeFeedSettings(view, request, area);
   TRY(ChangeSchedule(view, request, area));
@@ -228,13 +228,13 @@ Status AreaOps::ChangeSchedule(View& view, const pb::SetAreaRequest& request, pb
   if (request.has_schedule()) area->clear_schedule();
   if (request.schedule().every_ns() != 0) {
     TRY(ns_.chunks.CheckCanShare());
-    TRY(UseFeature(view, kSnapshotsFeature, primacy_));
+    TRY(UseFeature(view, kSnapshotsFeature));
     *area->mutable_schedule() = request.schedule();
   }
   const pb::SnapshotRetention counts = RetentionAfter(*area, request.retention());
   area->clear_retention();
   if (SumOf(counts) > 0) {
-    TRY(UseFeature(view, kRetentionFeature, primacy_));
+    TRY(UseFeature(view, kRetentionFeature));
     *area->mutable_retention() = counts;
   }
   return CheckSnapshotsKept(area->schedule(), counts);
@@ -254,7 +254,7 @@ Status AreaOps::MakeKeyRoot(View& view, InodeId directory) {
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, directory));
   if (!S_ISDIR(inode->mode())) return Fail(ErrorCode::kNotDirectory, "the root of a key must be a directory");
   TRY(CheckMayManage(view, view.caller(), directory));
-  TRY(UseFeature(view, kKeyRootsFeature, primacy_));
+  TRY(UseFeature(view, kKeyRootsFeature));
   TRY_ASSIGN(pb::QuotaRecord * quota, MakeQuota(view, directory));
   quota->set_key_root(true);
   return {};
@@ -270,7 +270,7 @@ Status AreaOps::ChangeQuota(View& view, const pb::SetAreaRequest& request, pb::A
     view.OnApplied([this](TxnId) { credit_.QuotaChanged(0); });
   }
   if (!SetsQuota(request)) return {};
-  TRY(UseFeature(view, kQuotasFeature, primacy_));
+  TRY(UseFeature(view, kQuotasFeature));
   pb::QuotaRecord* quota = area->mutable_quota();
   if (quota->id() == 0) {
     TRY_ASSIGN(const uint64_t id, view.NewOrder());

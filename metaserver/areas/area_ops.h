@@ -29,15 +29,9 @@ Task<void> NoteAtArea(const Namespace& ns, Journal& journal, EventKind kind, Ino
 // Handles SET_AREA, GET_AREAS and EMPTY_TRASH. Owner: AreaService; runs on the namespace thread.
 class AreaOps {
  public:
-  AreaOps(EventLoop& loop, const Namespace& ns, const AreaTable& areas, const Primacy* primacy, Journal& journal,
-          CreditLedger& credit, FirstCount& first_count)
-      : loop_(loop),
-        ns_(ns),
-        areas_(areas),
-        primacy_(primacy),
-        journal_(journal),
-        credit_(credit),
-        first_count_(first_count) {}
+  AreaOps(EventLoop& loop, const Namespace& ns, const AreaTable& areas, Journal& journal, CreditLedger& credit,
+          FirstCount& first_count)
+      : loop_(loop), ns_(ns), areas_(areas), journal_(journal), credit_(credit), first_count_(first_count) {}
   void Register();
   // Prepares `directory` to be the root to which a client key is confined, by giving it a quota (see
   // namespace/key_root.h). Runs inside an operation. A new quota's usage is counted later, in the background.
@@ -66,7 +60,6 @@ class AreaOps {
   EventLoop& loop_;
   const Namespace& ns_;
   const AreaTable& areas_;
-  const Primacy* primacy_;
   Journal& journal_;
   CreditLedger& credit_;
   FirstCount& first_count_;

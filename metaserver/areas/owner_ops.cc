@@ -77,7 +77,7 @@ Status OwnerOps::Change(View& view, const pb::SetOwnerQuotaRequest& request, pb:
   TRY(CheckMayManage(view, request.caller(), directory));
   const Area* before = areas_.Find(directory);
   if (request.remove() && (!before || !before->record.quota().has_owners())) return {};
-  TRY(UseFeature(view, kOwnersFeature, primacy_));
+  TRY(UseFeature(view, kOwnersFeature));
   TRY_ASSIGN(pb::QuotaRecord * quota, area_ops_.MakeQuota(view, directory));
   if (!quota->has_owners()) quota->mutable_owners()->set_counting(true);
   pb::OwnerQuotas::Rules& rules = request.kind() == pb::OWNER_USER ? *quota->mutable_owners()->mutable_users()

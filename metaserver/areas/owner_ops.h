@@ -9,9 +9,8 @@ namespace shoal::meta {
 // AreaService; runs on the namespace thread.
 class OwnerOps {
  public:
-  OwnerOps(const Namespace& ns, const AreaTable& areas, const Primacy* primacy, Journal& journal, CreditLedger& credit,
-           AreaOps& area_ops)
-      : ns_(ns), areas_(areas), primacy_(primacy), journal_(journal), credit_(credit), area_ops_(area_ops) {}
+  OwnerOps(const Namespace& ns, const AreaTable& areas, Journal& journal, CreditLedger& credit, AreaOps& area_ops)
+      : ns_(ns), areas_(areas), journal_(journal), credit_(credit), area_ops_(area_ops) {}
   void Register();
 
   // Returns whether removed quotas may have left per-user or per-group records for DeleteEnded to delete.
@@ -26,7 +25,6 @@ class OwnerOps {
 
   const Namespace& ns_;
   const AreaTable& areas_;
-  const Primacy* primacy_;
   Journal& journal_;
   CreditLedger& credit_;
   AreaOps& area_ops_;

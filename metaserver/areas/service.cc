@@ -13,8 +13,8 @@ constexpr Duration kBetweenChores = 250ms, kAfterFailedChore = 10s;
 
 }  // namespace
 
-AreaService::AreaService(const Environment& env, const Namespace& ns, FileSystem& file_system, const Primacy* primacy,
-                         Journal& journal, const HandIn& hand_in, ClientKeys& client_keys, leveldb::DB* db)
+AreaService::AreaService(const Environment& env, const Namespace& ns, FileSystem& file_system, Journal& journal,
+                         const HandIn& hand_in, ClientKeys& client_keys, leveldb::DB* db)
     : ns_(ns),
       areas_(file_system.areas),
       clock_(file_system.life.clock),
@@ -24,11 +24,11 @@ AreaService::AreaService(const Environment& env, const Namespace& ns, FileSystem
       clients_(background_, ns.driver, ns.sessions, ns.leases),
       credit_(background_, ns.driver, ns.sessions, clients_, areas_, hand_in, env.metrics),
       first_count_(background_, ns.driver, ns.commit, areas_, db),
-      area_ops_(env.loop, ns, areas_, primacy, journal, credit_, first_count_),
-      owner_ops_(ns, areas_, primacy, journal, credit_, area_ops_),
+      area_ops_(env.loop, ns, areas_, journal, credit_, first_count_),
+      owner_ops_(ns, areas_, journal, credit_, area_ops_),
       trash_expiry_(background_, ns, file_system, journal, env.options.drop_delay),
       pause_(background_, ns.driver, ns.sessions, ns.leases, ns.chunks, clients_, env.metrics),
-      maker_(background_, ns, areas_, primacy, pause_),
+      maker_(background_, ns, areas_, pause_),
       schedules_(background_, ns, file_system.areas, journal, maker_),
       snapshot_ops_(ns, areas_, journal, maker_),
       change_ops_(ns, areas_, credit_, maker_),

@@ -17,8 +17,8 @@ namespace shoal::meta {
 // Core; runs on the namespace thread.
 class AreaService final : public Component {
  public:
-  AreaService(const Environment& env, const Namespace& ns, FileSystem& file_system, const Primacy* primacy,
-              Journal& journal, const HandIn& hand_in, ClientKeys& client_keys, leveldb::DB* db);
+  AreaService(const Environment& env, const Namespace& ns, FileSystem& file_system, Journal& journal,
+              const HandIn& hand_in, ClientKeys& client_keys, leveldb::DB* db);
 
   void Register() override;
   Task<Status> Start() override;

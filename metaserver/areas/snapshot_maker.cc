@@ -100,7 +100,7 @@ Task<Result<uint64_t>> SnapshotMaker::Take(Order order) {
   auto prepare = [&](View& view) -> Status {
     TRY(Check(view, pending.order));
     TRY(ns_.chunks.CheckCanShare());
-    TRY(UseFeature(view, kSnapshotsFeature, primacy_));
+    TRY(UseFeature(view, kSnapshotsFeature));
     TRY(MakeArea(ns_, view, pending.order.directory, true));
     view.OnApplied([this](TxnId) { ns_.mode.SetSharesChunks(); });
     return {};

@@ -30,9 +30,8 @@ class SnapshotMaker {
     SteadyTime deadline = SteadyTime::max();  // shortens the waits for clients and chunkservers
   };
 
-  SnapshotMaker(Background& background, const Namespace& ns, const AreaTable& areas, const Primacy* primacy,
-                WritePause& pause)
-      : background_(background), ns_(ns), areas_(areas), primacy_(primacy), pause_(pause) {}
+  SnapshotMaker(Background& background, const Namespace& ns, const AreaTable& areas, WritePause& pause)
+      : background_(background), ns_(ns), areas_(areas), pause_(pause) {}
 
   // Takes a snapshot, and returns its number once it is durable. Fails with kBusy if a client did not pause or a
   // chunkserver did not sync in time; the message names that peer and the file.
@@ -73,7 +72,6 @@ class SnapshotMaker {
   Background& background_;
   const Namespace& ns_;
   const AreaTable& areas_;
-  const Primacy* primacy_;
   WritePause& pause_;
   Batch waiting_, deferred_;
   std::set<uint64_t> syncing_;      // recorded snapshots whose data is being synced

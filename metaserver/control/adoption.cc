@@ -180,7 +180,7 @@ bool Adopter::Join(pb::ReplicaRecord part, Parts* parts) const {
 Status Adopter::AdoptParts(View& view, const pb::ReplicaReport& report, const Parts& parts) {
   const ChunkId chunk(report.chunk());
   // Erasure-coded parts need the storage policy feature, which may have been enabled only after the backup.
-  TRY(UseFeature(view, kPoliciesFeature, primacy_));
+  TRY(UseFeature(view, kPoliciesFeature));
   for (const pb::ReplicaRecord& part : parts) {
     TRY(unknown_.Forget(view, ServerId(part.server()), chunk, InstanceId(part.instance())));
   }

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include <algorithm>
 #include <vector>
 
 #include "common/base/printable.h"
@@ -17,10 +16,10 @@ static_assert(MetadataFormat::kNewest == kWithStandbysAndFeatures);
 
 }  // namespace
 
-std::map<std::string, uint32_t>& KnownFeatures() {
-  static std::map<std::string, uint32_t> known{{kTrashFeature, 2},     {kQuotasFeature, 2},   {kClonesFeature, 2},
-                                               {kSnapshotsFeature, 2}, {kKeyRootsFeature, 2}, {kPoliciesFeature, 2},
-                                               {kFeedsFeature, 3},     {kOwnersFeature, 4},   {kRetentionFeature, 4}};
+std::set<std::string>& KnownFeatures() {
+  static std::set<std::string> known{kTrashFeature,     kQuotasFeature,   kClonesFeature,
+                                     kSnapshotsFeature, kKeyRootsFeature, kPoliciesFeature,
+                                     kFeedsFeature,     kOwnersFeature,   kRetentionFeature};
   return known;
 }
 
@@ -61,12 +60,6 @@ bool MetadataFormat::IsAlone(uint32_t number) { return number == kAlone || numbe
 uint32_t MetadataFormat::number() const {
   if (features.empty()) return has_standbys ? kWithStandbys : kAlone;
   return has_standbys ? kWithStandbysAndFeatures : kAloneWithFeatures;
-}
-
-uint32_t MetadataFormat::least_level() const {
-  uint32_t least = 0;
-  for (const std::string& name : features) least = std::max(least, KnownFeatures().at(name));
-  return least;
 }
 
 void MetadataFormat::WriteTo(pb::ClusterRecord* record) const {

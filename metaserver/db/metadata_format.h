@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <set>
 #include <string>
 #include <string_view>
@@ -15,18 +14,10 @@ class ClusterRecord;
 
 namespace shoal::meta {
 
-// Returns the metadata features that this version supports, each with the feature level (a number that rises with
-// releases) that introduced it. A feature is anything that a program without it would misread or destroy. The names are
-// stored on disk, so they never change. Only tests add to the map, and only while no metaserver runs.
-std::map<std::string, uint32_t>& KnownFeatures();
-inline constexpr uint32_t kFeatureLevel = 4;
-// Returns the feature level of another metaserver, which says what metadata features it supports. `member` is its
-// MemberCondition or JoinStandbyRequest. Metaservers up to level 2 send no level; theirs equals their version of the
-// standby protocol.
-template <typename Member>
-uint32_t FeatureLevelOf(const Member& member) {
-  return member.feature_level() ? member.feature_level() : member.protocol();
-}
+// Returns the metadata features that this version supports. A feature is anything that a program without it would
+// misread or destroy. The names are stored on disk, so they never change. A new one raises kWireVersion, since a
+// standby that lacks it could not follow. Only tests add to the set, and only while no metaserver runs.
+std::set<std::string>& KnownFeatures();
 inline constexpr const char *kTrashFeature = "trash", *kQuotasFeature = "quotas", *kClonesFeature = "clones",
                             *kSnapshotsFeature = "snapshots", *kKeyRootsFeature = "key-roots",
                             *kPoliciesFeature = "policies", *kFeedsFeature = "change-feeds", *kOwnersFeature = "owners",
@@ -56,8 +47,6 @@ struct MetadataFormat {
   static bool IsAlone(uint32_t number);
 
   uint32_t number() const;
-  // Returns the lowest feature level that a metaserver needs to support all of `features`.
-  uint32_t least_level() const;
   void WriteTo(pb::ClusterRecord* record) const;
 };
 

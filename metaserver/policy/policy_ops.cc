@@ -115,7 +115,7 @@ Status PolicyOps::Set(View& view, const CallInfo& info, const pb::PolicyRequest&
   // Once a cluster has used policies, it can't be downgraded. So record no policy if the request only sets the number
   // of copies and the path has no policy.
   if (!change.copies() || change.has_k() || change.has_hot() || change.has_cold() || !IsNone(policy)) {
-    TRY(UseFeature(view, kPoliciesFeature, primacy_));
+    TRY(UseFeature(view, kPoliciesFeature));
     TRY_ASSIGN(const uint32_t number, FindOrAddPolicy(view, policy));
     order.set_policy(number);
     response->set_own(true);
@@ -150,7 +150,7 @@ Status PolicyOps::Mark(View& view, const pb::PolicyRequest& request, pb::CopiesR
 Status PolicyOps::Pause(View& view, const CallInfo& info, bool paused) {
   if (paused == view.file_system().policies.paused()) return {};
   if (paused) {
-    TRY(UseFeature(view, kPoliciesFeature, primacy_));
+    TRY(UseFeature(view, kPoliciesFeature));
     view.Put<pb::PolicyPause>(PolicyPauseKey());
   } else {
     view.Delete(PolicyPauseKey());

@@ -79,7 +79,7 @@ Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
       chunks(list.Adopt(make_chunks(*this))),
       reaper(list.Add<Reaper>(context, chunks)),
       names(list.Add<Namespace>(driver, store, commit, sessions, leases, mode, chunks)),
-      areas(list.Add<AreaService>(env, names, file_system, primacy, journal, hand_in, client_keys, database.db())),
+      areas(list.Add<AreaService>(env, names, file_system, journal, hand_in, client_keys, database.db())),
       feeds(list.Add<FeedService>(context, names, hand_in)),
       // The last argument says whether this metaserver has just taken over as the primary. If the last commit has no
       // term, standbys have only just been enabled, which counts as an ordinary restart instead.

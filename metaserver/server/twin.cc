@@ -66,7 +66,7 @@ class TwinSearch {
   bool Hears(const pb::StandbyStatusResponse& other) const {
     return stage_ == MemberStage::kStarting &&
            std::ranges::any_of(other.members(), [this](const pb::MemberStatus& one) {
-             return one.member().id() == member_.id() && one.condition().protocol() != 0 &&
+             return one.member().id() == member_.id() && !one.condition().version().empty() &&
                     std::chrono::milliseconds(one.silent_ms()) < kSilence;
            });
   }

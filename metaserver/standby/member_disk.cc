@@ -230,7 +230,6 @@ void MemberDisk::KeepRecord(const Record& record) {
 void MemberDisk::UseDatabase() {
   if (!database_) return;
   usable_ = true;
-  least_level_ = database_->format().least_level();
   database_->log()->ReportTo(metrics_);
   writer_ = std::make_unique<DbWriter>(loop_, database_->db(), database_->log(), kStateSync);
   const auto logged = [this](TxnId txn) {
@@ -287,7 +286,6 @@ void MemberDisk::Apply(const std::vector<Group>& groups) {
   if (!cluster.empty()) {
     const Result<MetadataFormat> format = MetadataFormat::Parse(cluster, "the primary's metadata");
     if (!format) return listener_.failed(format.error());
-    least_level_ = format->least_level();
   }
   FAULT_POINT("standby:committed");
   unsynced_.push_back(*last);

@@ -49,8 +49,6 @@ class MemberDisk {
   void GiveUpDatabase(const Error& why);
   bool has_state() const { return member_.has_state(); }
   bool short_of_space() const { return short_of_space_; }
-  // Returns the lowest feature level that a metaserver needs for the metadata, including the entries passed to Apply.
-  uint32_t least_level() const { return least_level_; }
 
   void Do(Write write);
   void Do(Sync);
@@ -103,7 +101,6 @@ class MemberDisk {
   std::unique_ptr<DbWriter> writer_;
   std::unique_ptr<MetadataScrubber> scrubber_;
   bool usable_ = false;
-  uint32_t least_level_ = 0;
 
   // Sequence numbers of log Write actions: the last one requested, written, asked to be synced, and synced.
   uint64_t last_write_ = 0, written_ = 0, wanted_sync_ = 0, synced_ = 0;

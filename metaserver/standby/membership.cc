@@ -13,7 +13,6 @@
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/etcd_cluster.h"
 #include "metaserver/standby/member_file.h"
-#include "metaserver/standby/version.h"
 #include "metaserver/standby/wire.h"
 
 namespace shoal::meta::standby {
@@ -53,8 +52,6 @@ Task<Result<pb::JoinStandbyResponse>> AskToJoin(Metaservers& metaservers, const 
   }
   pb::JoinStandbyRequest request;
   ToWire(id, ContactOf(options, {port, connection->local_host()}), request.mutable_member());
-  request.set_protocol(ProtocolVersion());
-  request.set_feature_level(kFeatureLevel);
   auto answer =
       co_await CallTyped<pb::JoinStandbyResponse>(connection, pb::JOIN_STANDBY, request, Payload(), kJoinTime);
   if (!answer) co_return Fail(std::move(answer).error());

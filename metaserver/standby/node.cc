@@ -2,7 +2,6 @@
 
 #include "common/base/fault_point.h"
 #include "common/base/log.h"
-#include "common/base/version.h"
 #include "common/daemon/config.h"
 #include "common/os/host_name.h"
 #include "common/rpc/client_key.h"
@@ -92,7 +91,6 @@ void Node::Start() {
   for (const auto& [member, contact] : record_.members) members.push_back(member);
   protocol_ = std::make_unique<Protocol>(self_, std::move(members), std::move(found), BootNow(),
                                          Settings{.client_lease = kBriefTrust + kDropTime});
-  peers_.condition().set_version(Version());
   peers_.condition().set_settings(options_.shared_settings);
   if (!options_.backup_dir.empty()) *peers_.condition().mutable_backup() = BackupSettingsOf(options_);
   peers_.Update(record_, Contacts());
@@ -168,7 +166,6 @@ void Node::Tick() {
   condition.set_clock_ns(WallClock());
   condition.set_gone_back(protocol_->gone_back());
   if (protocol_->serves() || protocol_->followed() != 0) led_at_ = Now();
-  peers_.RequireLevel(disk_->least_level());
   peers_.Tick();
   protocol_->SetReluctant(disk_->short_of_space() || condition.verifying());
   protocol_->Tick(BootNow());

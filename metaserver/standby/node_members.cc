@@ -9,7 +9,6 @@
 #include "metaserver/db/metadata_format.h"
 #include "metaserver/standby/epoch.h"
 #include "metaserver/standby/node_term.h"
-#include "metaserver/standby/version.h"
 #include "metaserver/standby/wire.h"
 
 namespace shoal::meta::standby {
@@ -49,10 +48,9 @@ pb::MemberStatus::State Node::StateOf(Member member) const {
   const bool in_sync = record_.in_sync.contains(member);
   if (member == (leads ? self_ : protocol_->followed())) return pb::MemberStatus::PRIMARY;
   if (!leads && member != self_) return pb::MemberStatus::UNKNOWN;
-  // A member that has never been heard from has protocol version 0, and counts as away.
+  // A member that has never been heard from has no version, and counts as away.
   const pb::MemberCondition& condition = peers_.ConditionOf(member);
-  const bool accepted = peers_.Accepts(condition.protocol(), FeatureLevelOf(condition));
-  if (peers_.SilenceOf(member) > kAway || !accepted || condition.protocol() == 0) return pb::MemberStatus::AWAY;
+  if (peers_.SilenceOf(member) > kAway || condition.version().empty()) return pb::MemberStatus::AWAY;
   if (!in_sync && peers_.IsOutOfReach(member)) return pb::MemberStatus::AWAY;
   if (condition.copied_bytes() != 0) return pb::MemberStatus::COPYING;
   const bool sound = condition.damage().empty() && !condition.gone_back() && !condition.verifying();
@@ -309,16 +307,6 @@ Task<Status> Node::Admit(const pb::JoinStandbyRequest* request) {
   const Contact wanted{request->member().name(), request->member().address()};
   if (record_.members.contains(id)) co_return Status();  // already a member: the request was repeated
   CO_TRY(ExpectRolesCanChange());
-  if (!WorksWith(request->protocol())) {
-    co_return Fail(ErrorCode::kNotSupported,
-                   fmt::format("the primary has version {} of the standbys' protocol, and the new metaserver {}: "
-                               "install the same release on both",
-                               ProtocolVersion(), request->protocol()));
-  }
-  if (!peers_.Accepts(request->protocol(), FeatureLevelOf(*request))) {
-    co_return Fail(ErrorCode::kNotSupported,
-                   "the new metaserver lacks features that this file system uses: install the primary's release");
-  }
   CO_TRY_ASSIGN(const Address address, Address::Parse(wanted.address, kMetaPort));
   CO_TRY_ASSIGN(const Address own, Address::Parse(record_.members.at(self_).address, kMetaPort));
   if (id == 0 || IsLoopback(own.host) != IsLoopback(address.host)) {

@@ -1,8 +1,8 @@
 #include "metaserver/standby/peers.h"
 
 #include "common/base/log.h"
+#include "common/base/version.h"
 #include "metaserver/db/metadata_format.h"
-#include "metaserver/standby/version.h"
 #include "metaserver/standby/wire.h"
 
 namespace shoal::meta::standby {
@@ -34,8 +34,7 @@ struct Peers::Link {
 
 Peers::Peers(EventLoop& loop, RpcContext& context, Member self, Listener listener)
     : loop_(loop), context_(context), self_(self), listener_(std::move(listener)), tasks_(loop) {
-  condition_.set_protocol(ProtocolVersion());
-  condition_.set_feature_level(kFeatureLevel);
+  condition_.set_version(Version());
 }
 
 Peers::~Peers() = default;
@@ -88,8 +87,6 @@ void Peers::Update(const Record& record, const std::map<Member, Contact>& contac
     if (!link) link = std::make_shared<Link>(loop_, context_, *address);
   }
 }
-
-bool Peers::Accepts(uint32_t protocol, uint32_t level) const { return WorksWith(protocol) && level >= least_level_; }
 
 const pb::MemberCondition& Peers::ConditionOf(Member member) const {
   const auto found = links_.find(member);
@@ -203,21 +200,11 @@ void Peers::CheckAddressee(Member to) {
 void Peers::Take(pb::StandbyEnvelope& envelope) {
   // Ignore a message that is meant for a member that had this address before.
   if (stopping_ || envelope.to() != self_) return;
-  const uint32_t version = envelope.condition().protocol(), level = FeatureLevelOf(envelope.condition());
-  const bool accepted = Accepts(version, level);
-  if (envelope.has_record() && accepted) listener_.record(FromWire(envelope.record()));
+  if (envelope.has_record()) listener_.record(FromWire(envelope.record()));
   const auto found = links_.find(envelope.from());
   if (found == links_.end()) return;
   Link& link = *found->second;
-  if (!WorksWith(version) && link.condition.protocol() != version) {
-    LogError(
-        "another metaserver has version {} of the standbys' protocol, and this one {}: upgrade one release at a time",
-        version, ProtocolVersion());
-  } else if (!accepted && FeatureLevelOf(link.condition) != level) {
-    LogError("another metaserver is of a release that lacks features of this file system: give it the primary's");
-  }
   link.condition = std::move(*envelope.mutable_condition());
-  if (!accepted) return;
   link.heard = Now();
   if (const std::optional<Message> message = FromWire(envelope)) listener_.message(*message);
 }

@@ -36,10 +36,6 @@ class Peers {
   // Returns the status that this member reports to the others.
   pb::MemberCondition& condition() { return condition_; }
   const pb::MemberCondition& condition() const { return condition_; }
-  // Returns whether messages are accepted from a member with this protocol version and feature level. The version must
-  // be compatible, and the level at least the one given to RequireLevel.
-  bool Accepts(uint32_t protocol, uint32_t level) const;
-  void RequireLevel(uint32_t least) { least_level_ = least; }
   // Starts connecting to each peer that has no connection. Call periodically.
   void Tick();
 
@@ -71,7 +67,6 @@ class Peers {
   const Listener listener_;
   pb::LeadRecord record_;
   pb::MemberCondition condition_;
-  uint32_t least_level_ = 0;
   std::map<Member, std::shared_ptr<Link>> links_;
   // The bytes received so far of messages that come in several parts.
   std::map<std::weak_ptr<Connection>, std::string, std::owner_less<>> parts_;

@@ -24,7 +24,6 @@
 #include "common/report/server_list.h"
 #include "common/report/standbys.h"
 #include "metaserver/registry/server_word.h"
-#include "metaserver/standby/version.h"
 #include "metaserver/txn/expiry_clock.h"
 
 namespace shoal::meta {
@@ -584,8 +583,7 @@ void CheckMember(const pb::MemberStatus& member, const std::string& version, Che
   const std::string& name = member.member().name();
   const pb::MemberCondition& condition = member.condition();
   if (member.state() == pb::MemberStatus::AWAY) {
-    const bool other = condition.protocol() != 0 && !standby::WorksWith(condition.protocol());
-    if (!other && condition.protocol() != 0 && member.silent_ms() < kHeardWithinMs) {
+    if (!condition.version().empty() && member.silent_ms() < kHeardWithinMs) {
       const std::string& address = member.member().address();
       return checks.Add(
           "METASERVER_AWAY", fmt::format("standby {} runs, but does not answer at {}", name, address),
@@ -594,13 +592,9 @@ void CheckMember(const pb::MemberStatus& member, const std::string& version, Che
               name, OpeningAt(address)));
     }
     return checks.Add(
-        "METASERVER_AWAY",
-        fmt::format("standby {} ({}) is {}", name, member.member().address(),
-                    other ? "of a version that does not work with the primary's" : "down"),
-        other
-            ? "give it the primary's release, or the next one"
-            : "start it again; if it has a new address: shoal meta standby readdress ADDRESS; if it is gone for good, let another one join, and run: shoal meta standby remove " +
-                  Quoted(name));
+        "METASERVER_AWAY", fmt::format("standby {} ({}) is down", name, member.member().address()),
+        "start it again; if it has a new address: shoal meta standby readdress ADDRESS; if it is gone for good, let another one join, and run: shoal meta standby remove " +
+            Quoted(name));
   }
   if (!condition.kept().empty())
     checks.Add("METADATA_SET_ASIDE", fmt::format("{} has kept its metadata of before in {}", name, condition.kept()));

@@ -7,14 +7,10 @@
 
 namespace shoal::meta {
 
-class Primacy;
-
 // Notes in the cluster record that the metadata uses the format feature `name`, which must be in KnownFeatures(). Call
 // it in every operation that writes a record that needs the feature. The name is written in the same atomic batch, so
 // no disk, backup or standby has such a record without the name. The operation that first adds the name is answered
 // only once it is durable.
-//
-// `primacy` is null without standbys. Fails with kNotSupported if a standby is not known to support the feature.
-Status UseFeature(View& view, const std::string& name, const Primacy* primacy);
+Status UseFeature(View& view, const std::string& name);
 
 }  // namespace shoal::meta

@@ -122,7 +122,7 @@ Status Cloner::Begin(View& view, Job* job) {
   if (target->size() < request.index() * kChunkSize) {
     TRY(truncator_.ClearEnd(view, job->target));
   }
-  const Status used = UseFeature(view, kClonesFeature, primacy_);
+  const Status used = UseFeature(view, kClonesFeature);
   if (!used) return request.optional() && !view.abandoned() ? Status() : used;
   TRY_ASSIGN(job->fence, view.NewLease());
   job->old_tail = HasOldTail(view.file_system().life, job->source, *source);

@@ -343,21 +343,15 @@ TEST_F(Standbys, APrimaryWhoseDiskIsNearlyFullHandsOver) {
   EXPECT_TRUE(Says(Shoal({"health", "--help"}), 0, "STANDBY_SHORT_OF_SPACE  The disk"));
 }
 
-TEST_F(Standbys, TheNextReleaseWorksWithThisOneAndTheOneAfterItDoesNot) {
+TEST_F(Standbys, AreRestartedOneAtATimeAsInAnUpgrade) {
   ASSERT_NO_FATAL_FAILURE(Start());
   Writer writer(cluster_->Path("written"));
   writer.Start();
-  const std::vector<std::string> next{Program("tests/metaserver-protocol-3")},
-      later{Program("tests/metaserver-protocol-4")};
   std::vector<std::string> order = StandbysOf(*cluster_);
-  StopServer(*cluster_, order[0]);
-  ASSERT_EQ(StartMetaserver(*cluster_, order[0], false, later).exit, 0);
-  EXPECT_TRUE(
-      Eventually([&] { return Says(Shoal({"health"}), 1, "a version that does not work with the primary's"); }));
   order.push_back(PrimaryOf(*cluster_));
   for (const std::string& name : order) {
     StopServer(*cluster_, name);
-    ASSERT_EQ(StartMetaserver(*cluster_, name, false, next).exit, 0);
+    ASSERT_EQ(StartMetaserver(*cluster_, name, false).exit, 0);
     cluster_->StartMissing();
     ASSERT_TRUE(writer.Advance(10));
   }
@@ -365,7 +359,7 @@ TEST_F(Standbys, TheNextReleaseWorksWithThisOneAndTheOneAfterItDoesNot) {
   EXPECT_EQ(writer.Verify(), "");
   printf("the longest call took %ld ms\n", writer.worst().count());
   const json status = cluster_->Json({"meta", "standby", "status"});
-  for (const json& member : status["members"]) EXPECT_EQ(member["protocol"], 3) << member;
+  for (const json& member : status["members"]) EXPECT_EQ(member["protocol"], kWireVersion) << member;
   ExpectEqualMetaservers(*cluster_);
 }
 

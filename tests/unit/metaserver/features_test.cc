@@ -18,7 +18,6 @@
 #include "metaserver/standby/changes.h"
 #include "metaserver/standby/member_disk.h"
 #include "metaserver/standby/member_file.h"
-#include "metaserver/txn/primacy.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/metaserver/harness.h"
 
@@ -26,7 +25,6 @@ namespace shoal::meta {
 namespace {
 
 constexpr const char* kMadeUp = "made-up";
-constexpr uint32_t kMadeUpProtocol = 7;
 
 template <typename T>
 ::testing::AssertionResult RefusesFeature(const Result<T>& result) {
@@ -38,38 +36,10 @@ template <typename T>
   return ::testing::AssertionFailure() << ToString(error);
 }
 
-// A stub primary that only reports one standby, which speaks the given protocol version.
-class OneStandby : public Primacy {
- public:
-  explicit OneStandby(uint32_t protocol) : protocol_(protocol) {}
-  void Fill(pb::StandbyStatusResponse* status) const override {
-    pb::MemberStatus* one = status->add_members();
-    one->mutable_member()->set_name(name_);
-    one->mutable_condition()->set_protocol(protocol_);
-  }
-
-  void Start(Listener) override {}
-  void Write(TxnId, leveldb::WriteBatch&) override {}
-  void Sync() override {}
-  void Abandon() override {}
-  void Stop() override {}
-  Database& database() override { std::abort(); }
-  MetadataScrubber& scrubber() override { std::abort(); }
-  uint64_t term() const override { return 1; }
-  const std::string& name() const override { return name_; }
-  BootTime brief_caches_end() const override { return {}; }
-  bool GiveWay(const std::string&) override { return false; }
-  Status AddLog(const pb::FollowingCopy&, pb::MetaBackupReadResponse*) const override { std::abort(); }
-
- private:
-  const uint32_t protocol_;
-  const std::string name_ = "m2";
-};
-
 class FeaturesTest : public ::testing::Test {
  protected:
   void SetUp() override {
-    KnownFeatures()[kMadeUp] = kMadeUpProtocol;
+    KnownFeatures().insert(kMadeUp);
     h.Start();
   }
   void TearDown() override { LackFeature(); }
@@ -78,8 +48,8 @@ class FeaturesTest : public ::testing::Test {
     h.Stop();
     KnownFeatures().erase(kMadeUp);
   }
-  Result<TxnId> Use(const Primacy* primacy = nullptr) {
-    return h.Execute([primacy](View& view) { return UseFeature(view, kMadeUp, primacy); });
+  Result<TxnId> Use() {
+    return h.Execute([](View& view) { return UseFeature(view, kMadeUp); });
   }
   std::unique_ptr<Database> Open() {
     h.Stop();
@@ -113,9 +83,8 @@ class FeaturesTest : public ::testing::Test {
     member.set_incarnation(1);
     ASSERT_TRUE(standby::SaveMember(RealFiles(), h.options.data_dir, member));
   }
-  // Acts as a standby that applies the log entry with the feature's first use. Returns the lowest protocol version that
-  // the standby then requires of other metaservers.
-  Result<uint32_t> ReplayFirstUse() {
+  // Acts as a standby that applies the log entry with the feature's first use.
+  Status ReplayFirstUse() {
     pb::ClusterRecord cluster = Open()->cluster();
     MetadataFormat{.has_standbys = true, .features = {kMadeUp}}.WriteTo(&cluster);
     leveldb::WriteBatch batch;
@@ -130,13 +99,11 @@ class FeaturesTest : public ::testing::Test {
     TRY_ASSIGN(const auto disk, standby::MemberDisk::Open(loop, h.options, metrics));
     loop.Start();
     Status applied;
-    uint32_t least = 0;
     bool done = false;
     loop.Sync([&] {
       disk->Start(
           {.applied = [&] { done = true; }, .failed = [&](const Error& why) { applied = Fail(why), done = true; }});
       disk->Apply({{.at = {commit.term(), commit.txn()}, .changes = changes}});
-      least = disk->least_level();
     });
     EXPECT_TRUE(test::Eventually([&] {
       bool seen = false;
@@ -145,8 +112,7 @@ class FeaturesTest : public ::testing::Test {
     }));
     disk->Stop();
     loop.Stop();
-    TRY(applied);
-    return least;
+    return applied;
   }
 
   Harness h;
@@ -165,7 +131,7 @@ TEST_F(FeaturesTest, WithoutAnyTheFormatIsThatOfTheFirstRelease) {
 
 TEST_F(FeaturesTest, TheFirstUseIsKeptOnlyWithItsOperation) {
   EXPECT_FALSE(h.Execute([](View& view) -> Status {
-    TRY(UseFeature(view, kMadeUp, nullptr));
+    TRY(UseFeature(view, kMadeUp));
     return Fail(ErrorCode::kExists);
   }));
   EXPECT_EQ(Stored(), "1");
@@ -174,18 +140,6 @@ TEST_F(FeaturesTest, TheFirstUseIsKeptOnlyWithItsOperation) {
   h.CrashAndRestart();
   ASSERT_TRUE(Use());
   EXPECT_EQ(Stored(), "3 made-up");
-}
-
-TEST_F(FeaturesTest, TheFirstUseWaitsForStandbysThatHaveIt) {
-  for (const uint32_t protocol : {0u, kMadeUpProtocol - 1}) {
-    const OneStandby older(protocol);
-    const Result<TxnId> used = Use(&older);
-    ASSERT_FALSE(used);
-    EXPECT_TRUE(used.error().message.starts_with("standby m2 is down, or of a version without the feature 'made-up'"));
-  }
-  const OneStandby same(kMadeUpProtocol), away(0);
-  EXPECT_TRUE(Use(&same));
-  EXPECT_TRUE(Use(&away));
 }
 
 TEST_F(FeaturesTest, StandbysComeAndGoAndARestoreKeepsIt) {
@@ -234,8 +188,8 @@ TEST_F(FeaturesTest, AStandbyReplaysItOnlyIfItHasIt) {
   LackFeature();
   EXPECT_TRUE(RefusesFeature(ReplayFirstUse()));
   EXPECT_EQ(Stored(), "2");
-  KnownFeatures()[kMadeUp] = kMadeUpProtocol;
-  EXPECT_EQ(ReplayFirstUse().value_or(0), kMadeUpProtocol);
+  KnownFeatures().insert(kMadeUp);
+  EXPECT_TRUE(ReplayFirstUse());
   EXPECT_EQ(Stored(), "4 made-up");
 }
 
