@@ -214,7 +214,7 @@ class Engine {
                                 uint32_t max_bytes, bool with_attr);
   Task<Status> FsyncDir(const Cred& cred, InodeId inode);
   // The metaserver removes some of what is below a name, and that at last. To go on, the request gets the answer's
-  // `places`, until there are none. kUnknownMethod: it is older than this client.
+  // `places`, until there are none.
   Task<Result<pb::RemoveTreeResponse>> RemoveTree(const Cred& cred, pb::RemoveTreeRequest& request);
 
   // ---- attributes ----
@@ -289,7 +289,6 @@ class Engine {
 
   // ---- trash, quotas, clones, snapshots and change feeds ----
   // common/proto/areas.proto says what these do. They take and give the metaserver's inode numbers (OriginOf).
-  // kNotSupported: the metaserver is older.
   Task<Result<pb::SetAreaResponse>> SetArea(const Cred& cred, const pb::SetAreaRequest& request);
   Task<Result<pb::SetOwnerQuotaResponse>> SetOwnerQuota(const Cred& cred, const pb::SetOwnerQuotaRequest& request);
   Task<Result<pb::ListOwnersResponse>> ListOwners(const Cred& cred, const pb::ListOwnersRequest& request);

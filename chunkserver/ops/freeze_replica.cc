@@ -70,7 +70,6 @@ Task<Result<pb::FreezeReplicaResponse>> Service::FreezeReplica(const pb::FreezeR
   const Status room = CheckRoomToWrite(*node_.store, replica.get());
   response.set_full(!room);
   response.set_failed(replica ? replica->disk.failed() : !room && room.error().code == ErrorCode::kIo);
-  if (!replica && response.failed() && !message.knows_failed()) co_return Fail(room.error());
   if (!replica) co_return response;
   Status loaded = co_await EnsureLoaded(replica);
   if (!loaded) co_return Fail(std::move(loaded).error());

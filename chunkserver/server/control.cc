@@ -231,8 +231,7 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   co_return Status();
 }
 
-// Returns an error if the metaserver belongs to another cluster, has older metadata than this server has seen, or is
-// too old a release for the erasure-coded data on these disks.
+// Returns an error if the metaserver belongs to another cluster, or has older metadata than this server has seen.
 Status Control::CheckMetaserver(const pb::RegisterResponse& response, const std::string& peer) const {
   if (!self_.cluster_uuid.empty() && response.cluster_uuid() != self_.cluster_uuid) {
     return Fail(ErrorCode::kWrongCluster,
@@ -241,14 +240,6 @@ Status Control::CheckMetaserver(const pb::RegisterResponse& response, const std:
   }
   if (self_.cluster_uuid.empty() && response.cluster_uuid().empty()) {
     return Fail(ErrorCode::kBadMessage, "the metaserver did not name its cluster");
-  }
-  for (const auto& disk : node_.store->disks()) {
-    if (response.knows_parts() || !disk->allows_parts()) continue;
-    return Fail(
-        ErrorCode::kNotSupported,
-        fmt::format(
-            "{} is used for erasure-coded data, which metaserver {} is too old to know, and might delete: upgrade the metaserver",
-            disk->path(), peer));
   }
   if (response.incarnation() < self_.incarnation) {
     return Fail(

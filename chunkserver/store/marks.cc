@@ -59,7 +59,7 @@ Task<void> Marks::Keep(std::shared_ptr<Connection> connection, Duration interval
   // After each request that carried news, send one more. Its answer brings the write progress counters that other
   // servers have reported meanwhile.
   bool again = false;
-  while (supported_ && !stopping_ && keeper_ == self && !connection->closed()) {
+  while (!stopping_ && keeper_ == self && !connection->closed()) {
     news_ = false;
     bool busy = false;
     for (const Directory& directory : directories_) {

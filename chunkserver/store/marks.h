@@ -65,7 +65,6 @@ class Marks {
   const std::string server_uuid_, name_;
   std::vector<Directory> directories_;
   std::vector<std::string> findings_;  // warnings for the operator that the metaserver has not acknowledged yet
-  bool supported_ = false;
   bool stopping_ = false;
   uint64_t keeper_ = 0;  // number of Keep calls so far; a Keep coroutine returns once a later one has started
   bool news_ = false;

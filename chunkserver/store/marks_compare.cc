@@ -36,7 +36,6 @@ void AddWitnessed(const WitnessedMarks& witnessed, pb::MarksRequest* request) {
 }  // namespace
 
 Task<Status> Marks::Compare(std::shared_ptr<Connection> connection, bool registered) {
-  if (registered && !supported_) co_return Status();
   pb::MarksRequest request;
   request.set_server_uuid(server_uuid_);
   request.set_name(name_);
@@ -50,9 +49,7 @@ Task<Status> Marks::Compare(std::shared_ptr<Connection> connection, bool registe
   }
   Payload nothing;
   auto reply = co_await CallTyped<pb::MarksResponse>(connection, pb::MARKS, request, std::move(nothing), kAskTimeout);
-  if (!reply && reply.error().code != ErrorCode::kUnknownMethod) co_return Fail(std::move(reply).error());
-  supported_ = reply.has_value();
-  if (!supported_) co_return Status();
+  if (!reply) co_return Fail(std::move(reply).error());
   for (Directory& directory : directories_) {
     // A failed disk's replicas can still be read, so it too must be checked once for being outdated. Skip it if that
     // has been done, or if it has no replicas.

@@ -39,8 +39,7 @@ Attr NewAttr(InodeId inode, const Attr& directory, const Cred& cred, uint32_t mo
   attr.copies = initial.copies;
   attr.atime_ns = attr.mtime_ns = attr.ctime_ns = attr.btime_ns = now;
   attr.change = initial.change;
-  // 0 with an older metaserver, which lacks this counter.
-  attr.foreign_change = directory.foreign_change ? initial.change : 0;
+  attr.foreign_change = initial.change;
   attr.no_xattrs = attr.leased = true;
   if (initial.inherits_acl) {
     const ModeAndAcl inherited = InheritAcl(attr.mode, default_acl);
@@ -197,7 +196,7 @@ std::optional<Attr> AsyncOperations::Mkdir(const Cred& cred, pb::MkdirRequest& r
 
 std::optional<Attr> AsyncOperations::Symlink(const Cred& cred, pb::SymlinkRequest& request) {
   const std::string& target = request.target();
-  if (!core_.session.MaySymlinkEarly() || target.empty() || target.contains('\0')) return std::nullopt;
+  if (!core_.session.MayCallEarly() || target.empty() || target.contains('\0')) return std::nullopt;
   std::vector<Attr> foreseen = Make(cred, InodeId(request.parent()), request.name(), S_IFLNK | 0777, 0, target.size());
   if (foreseen.empty()) return std::nullopt;
   Attr made = foreseen[0];
@@ -209,7 +208,7 @@ std::optional<Attr> AsyncOperations::Symlink(const Cred& cred, pb::SymlinkReques
 
 std::optional<Attr> AsyncOperations::Link(const Cred& cred, pb::LinkRequest& request) {
   const InodeId parent(request.new_parent());
-  const Attr* directory = core_.session.MayLinkEarly() ? MayMake(cred, parent, request.new_name(), 0) : nullptr;
+  const Attr* directory = core_.session.MayCallEarly() ? MayMake(cred, parent, request.new_name(), 0) : nullptr;
   const Attr* known = directory ? core_.leases.Own(InodeId(request.inode())) : nullptr;
   const bool may =
       known && IsUnrestricted(*known) && !S_ISDIR(known->mode) && known->nlink > 0 && known->nlink < kMaxLinks;

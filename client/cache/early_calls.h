@@ -65,12 +65,6 @@ class EarlyCalls {
     Result<Response> response = co_await core_.session.Call<Response>(method, *request, *cred, CallKind::kEarly);
     if (response) {
       for (const pb::Attr* told : AttrsIn(&*response)) Compare(foreseen, *told);
-      // After a failover to a metaserver of an older version, the symlink may get another inode number than this client
-      // chose. Then drop the cached predictions.
-      if constexpr (std::is_same_v<Request, pb::SymlinkRequest>) {
-        if (response->attr().inode() != request->inode())
-          std::ranges::for_each(foreseen, [this](auto& a) { Forget(a); });
-      }
     } else {
       Failed(method, *request, *cred, response.error(), losses != core_.session.losses(), foreseen, before);
     }

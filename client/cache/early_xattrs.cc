@@ -70,7 +70,7 @@ std::optional<XattrOutcome> PredictUserXattr(const Attr& known, const Cred& cred
 template <typename Request>
 bool AsyncOperations::ChangeXattr(const Cred& cred, pb::Method method, Request& request,
                                   std::optional<std::string_view> value, uint32_t flags) {
-  const Attr* known = core_.session.MaySetXattrsEarly() ? OwnInode(cred, InodeId(request.inode())) : nullptr;
+  const Attr* known = core_.session.MayCallEarly() ? OwnInode(cred, InodeId(request.inode())) : nullptr;
   if (!known) return false;
   std::optional<XattrOutcome> outcome = IsAclName(request.name())
                                             ? PredictAcl(*known, cred, request.name(), value.value_or(""))
@@ -89,8 +89,7 @@ bool AsyncOperations::ChangeXattr(const Cred& cred, pb::Method method, Request& 
 }
 
 bool AsyncOperations::SetXattr(const Cred& cred, pb::SetXattrRequest& request) {
-  // `cp -a` sets the mode through an ACL that holds only permission bits. Send that as a chmod, which older metaservers
-  // also accept asynchronously.
+  // `cp -a` sets the mode through an ACL that holds only permission bits. Send that as a chmod.
   const Attr* known = request.name() == kAccessAcl ? OwnInode(cred, InodeId(request.inode())) : nullptr;
   if (known && !S_ISLNK(known->mode) && !XattrsOf(*known)->Find(kAccessAcl) && CheckAcl(request.value())) {
     const ModeAndAcl after = AfterSettingAcl(known->mode, request.value());

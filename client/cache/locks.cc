@@ -204,12 +204,11 @@ Task<Status> Locks::Ask(const Cred& cred, pb::SetLockRequest request, Wait* wait
   Result<pb::SetLockResponse> response = co_await Send(cred, &request, wait);
   --file.under_way;
   if (!response) co_return Fail(std::move(response).error());
-  // `alone` says that no other client has the file open. An older metaserver doesn't send it. Then fall back on `keep`,
-  // which is weaker: it only shows that no other client has locks on the file.
-  HearUsers(inode, response->has_alone() ? response->alone() : response->keep(), owned ? since : 0);
+  // `alone` says that no other client has the file open.
+  HearUsers(inode, response->alone(), owned ? since : 0);
   if (response->keep()) {
     file.granted = true;
-    file.renewable = response->renewable();
+    file.renewable = true;
     // If another lock request was sent meanwhile, the local table may lack its lock, so don't grant locks locally.
     file.since = file.asked == number ? since : 0;
   }

@@ -294,8 +294,7 @@ bool MetadataPrefetcher::LacksLocation(const Listings::Entry& entry) const {
   return !known || (known->size > 0 && known->size <= kWholeFileBytes && !core_.leases.HasLocations(entry.inode));
 }
 
-// Gets the data locations by repeating READ_DIR for the batch of entries that contains `file`. A metaserver of an older
-// version returns no locations, but still recalls other clients' exclusive leases on those files.
+// Gets the data locations by repeating READ_DIR for the batch of entries that contains `file`.
 bool MetadataPrefetcher::Locate(const Cred& cred, InodeId file) {
   if (!WantsLocations() || locating_ >= kUnderWay) return false;
   const Listings::Place place = listings_.Find(file);

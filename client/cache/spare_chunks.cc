@@ -9,7 +9,7 @@ namespace {
 
 constexpr uint32_t kSparesAtOnce = 16;
 constexpr int kWaitsForSpares = 2, kMostWaits = 8;
-// The value that waits_ gets when the metaserver refuses to allocate chunks in advance, as older versions do. The
+// The value that waits_ gets when the metaserver refuses to allocate chunks in advance. The
 // client then tries again only after about a hundred writes have had to wait for a new file's chunk.
 constexpr int kAfterRefusedSpare = -100;
 constexpr Duration kSparesKept = 1s;

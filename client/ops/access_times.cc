@@ -9,8 +9,7 @@ namespace shoal::client {
 namespace {
 constexpr int64_t kDayNs = 86'400'000'000'000;
 constexpr Duration kBetweenBatches = 1s;
-// The number of access times per batch on a mount, or with an older metaserver. An older metaserver needs one request
-// per file, and most of the session's limited number of concurrent requests must be left to programs.
+// The number of access times per batch on a mount.
 constexpr size_t kFewAtOnce = 32;
 constexpr size_t kManyAtOnce = 1024;  // the most access times that the metaserver accepts in one request
 }  // namespace
@@ -47,7 +46,7 @@ Task<void> AccessTimes::SendAll() {
   busy_ = true;
   timer_.reset();
   while (!waiting_.empty()) {
-    const size_t most = sending_ || !core_.session.TakesManyAtimes() ? kFewAtOnce : kManyAtOnce;
+    const size_t most = sending_ ? kFewAtOnce : kManyAtOnce;
     const auto end = std::next(waiting_.begin(), static_cast<ptrdiff_t>(std::min(waiting_.size(), most)));
     const std::vector<std::pair<InodeId, int64_t>> batch(waiting_.begin(), end);
     for (const auto& [inode, time] : batch) {
@@ -68,15 +67,10 @@ Task<void> AccessTimes::Touch(InodeId inode, int64_t atime_ns) {
   co_await Send(Batch(&one, 1));
 }
 
-// Sends the access times as root, in one request if the metaserver supports that. If the client's key maps root to
+// Sends the access times as root, in one request. If the client's key maps root to
 // another user, such a batch does not need that user's permission to reach the files.
 Task<void> AccessTimes::Send(Batch batch) {
   if (!core_.may_write) co_return;
-  if (!core_.session.TakesManyAtimes()) {
-    TaskGroup group(core_.loop);
-    for (const auto& [inode, time] : batch) group.Spawn(SendSingly(inode, time));
-    co_return co_await group.Join();
-  }
   const Cred cred;
   pb::SetAttrRequest request;
   request.set_hurried(!sending_);
@@ -101,18 +95,6 @@ Task<void> AccessTimes::Send(Batch batch) {
     core_.leases.Learn(touched, since);
     if (const StatePtr state = core_.Find(inode)) ApplyAttr(*state, touched);
   }
-}
-
-Task<void> AccessTimes::SendSingly(InodeId inode, int64_t atime_ns) {
-  const Cred cred;
-  pb::SetAttrRequest request;
-  request.set_inode(inode.value);
-  request.set_atime_ns(atime_ns);
-  request.set_lazy_atime(true);
-  const uint64_t since = core_.leases.Now();
-  const Result<pb::AttrResponse> response =
-      co_await core_.session.Call<pb::AttrResponse>(pb::SET_ATTR, request, cred, CallKind::kMutate);
-  if (response) (void)core_.Seen(response->attr(), since);
 }
 
 }  // namespace shoal::client

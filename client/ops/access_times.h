@@ -47,7 +47,6 @@ class AccessTimes {
   using Batch = std::span<const std::pair<InodeId, int64_t>>;
   Task<void> SendAll();
   Task<void> Send(Batch batch);
-  Task<void> SendSingly(InodeId inode, int64_t atime_ns);
 
   Core& core_;
   std::function<void(InodeId)> sending_;

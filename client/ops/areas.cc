@@ -9,23 +9,12 @@ namespace {
 // large tree.
 constexpr Duration kLongCall = 300s;
 
-// Returns `answer`, except that "unknown method", which an older metaserver answers to the requests in this file,
-// becomes an error that tells the user to upgrade.
-template <typename Response>
-Result<Response> OrUpgrade(Result<Response> answer) {
-  if (answer || answer.error().code != ErrorCode::kUnknownMethod) return answer;
-  return Fail(ErrorCode::kNotSupported, "this metaserver has no trash, quotas, clones or snapshots: upgrade it");
-}
-
 // Sends a request to the metaserver and returns the answer. Use it only for requests that are safe to repeat, and that
 // change nothing in this client's caches unless the metaserver recalls the lease first.
 template <typename Response, typename Message>
 Task<Result<Response>> AskAreas(Core& core, pb::Method method, Cred cred, Message request,
                                 Duration try_time = MetaLink::kTryTime) {
-  Result<Response> answer = co_await core.session.Call<Response>(method, request, cred, CallKind::kRead, try_time);
-  if (!answer && answer.error().code == ErrorCode::kUnknownMethod && method == pb::SET_OWNER_QUOTA)
-    co_return Fail(ErrorCode::kNotSupported, "this metaserver has no quotas by owner: upgrade it");
-  co_return OrUpgrade(std::move(answer));
+  co_return co_await core.session.Call<Response>(method, request, cred, CallKind::kRead, try_time);
 }
 
 // Reports the file's pending opens to the metaserver and flushes its buffered writes. Fails if a write fails meanwhile.
@@ -57,7 +46,7 @@ Task<Result<uint64_t>> SendClone(EngineImpl& engine, const Handle& from, const H
   core.leases.Written(target->inode);
   if (!answer) {
     core.MayBeCut(target->inode);
-    co_return Fail(OrUpgrade(std::move(answer)).error());
+    co_return Fail(std::move(answer).error());
   }
   core.shares_chunks = true;
   target->locations.Clear();
@@ -114,7 +103,7 @@ Task<Result<Attr>> Engine::Undelete(const Cred& cred, const pb::TrashId& id, Ino
   Result<pb::AttrResponse> response =
       co_await impl_->core.session.Call<pb::AttrResponse>(pb::UNDELETE, request, cred, CallKind::kMutate);
   impl_->names.Answered(response, parent, name, change);
-  if (!response) co_return Fail(OrUpgrade(std::move(response)).error());
+  if (!response) co_return Fail(std::move(response).error());
   co_return impl_->core.Seen(response->attr(), change.since(), true);
 }
 

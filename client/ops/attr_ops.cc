@@ -130,7 +130,7 @@ Task<Result<std::string>> Engine::GetXattr(const Cred& cred, InodeId inode, std:
 Task<Status> CheckFlags(Engine& engine, const Attr* known, InodeId inode, const Cred& cred, uint32_t forbidden) {
   if (known && IsUnrestricted(*known)) co_return Status{};
   Result<std::string> value = co_await engine.GetXattr(cred, inode, kFlagsXattr);
-  // Other errors mean that the file has no flags, or that an older metaserver knows none.
+  // Other errors mean that the file has no flags.
   const ErrorCode code = value ? ErrorCode::kOk : value.error().code;
   if (code == ErrorCode::kTimeout || code == ErrorCode::kIo || code == ErrorCode::kCorrupt)
     co_return Fail(std::move(value).error());

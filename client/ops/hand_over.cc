@@ -41,8 +41,7 @@ Task<Status> Succession::Freeze(Duration timeout) {
   co_return Status{};
 }
 
-// Waits until no writes or requests are pending. An older metaserver can't tell the replacing process from this one, so
-// its record of our locks and open files must be exact before the handover.
+// Waits until no writes or requests are pending, so that the replacing process has nothing to repeat.
 Task<Status> Succession::Drain(SteadyTime deadline) {
   while (!core_.stopping && Core::Now() < deadline) {
     co_await parts_.writer.FlushAll();

@@ -24,8 +24,7 @@ Task<uint64_t> FindExtent(EngineImpl& engine, Cred cred, InodeId inode, uint64_t
   request.set_first_index(index);
   Result<pb::FindExtentResponse> response =
       co_await engine.core.session.Call<pb::FindExtentResponse>(pb::FIND_EXTENT, request, cred, CallKind::kRead);
-  // On an error, skip nothing. An older metaserver lacks FIND_EXTENT, and any other error will recur when the caller
-  // asks for the chunk.
+  // On an error, skip nothing. It will recur when the caller asks for the chunk.
   if (!response) co_return index;
   co_return response->found() ? std::max(index, response->index()) : kMaxFileSize / kChunkSize;
 }
@@ -36,7 +35,7 @@ Task<Result<uint64_t>> Seek(EngineImpl& engine, StatePtr state, uint64_t offset,
   uint64_t size = state->size();
   if (offset >= size) co_return Fail(ErrorCode::kNoDevice, "the offset is at or beyond the end of the file");
   for (uint64_t index = offset / kChunkSize, looked = 0; index * kChunkSize < size; ++index, ++looked) {
-    // An older metaserver can't skip holes, and searching a huge hole chunk by chunk would take hours. So stop and
+    // If FIND_EXTENT keeps failing, searching a huge hole chunk by chunk would take hours. So stop and
     // report data here, which lseek(2) allows.
     if (data && looked > kSearched) co_return index* kChunkSize;
     if (index > offset / kChunkSize && !state->locations.Find(index)) {

@@ -9,11 +9,11 @@ namespace {
 
 constexpr uint64_t kDotCookies = 2;  // an entry's cookie is its snapshot's number plus this
 
-// Returns whether this error of LIST_SNAPSHOTS just means "no snapshots": the directory was removed, or the metaserver
-// is too old for the request, which it reports to a client key as a denial.
+// Returns whether this error of LIST_SNAPSHOTS just means "no snapshots": the directory was removed, or the caller
+// may not see them.
 bool MeansNoSnapshots(ErrorCode code) {
-  return code == ErrorCode::kUnknownMethod || code == ErrorCode::kAccessDenied || code == ErrorCode::kNotPermitted ||
-         code == ErrorCode::kStale || code == ErrorCode::kNotFound;
+  return code == ErrorCode::kAccessDenied || code == ErrorCode::kNotPermitted || code == ErrorCode::kStale ||
+         code == ErrorCode::kNotFound;
 }
 
 }  // namespace

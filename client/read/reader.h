@@ -56,7 +56,7 @@ class Reader {
   // `await_servers`, also waits for servers that are down, as a read does.
   Task<Result<std::vector<uint64_t>>> ReadTable(StatePtr state, uint64_t index, LocationPtr location,
                                                 bool await_servers = false);
-  // Returns the checksums of `count` blocks starting at `first`. Older servers and erasure-coded chunks yield the whole
+  // Returns the checksums of `count` blocks starting at `first`. Erasure-coded chunks yield the whole
   // table instead. Unlike ReadTable, does not wait for a recovery or for servers that are down.
   Task<Result<std::vector<uint64_t>>> TryTable(StatePtr state, uint64_t index, uint32_t first, uint32_t count);
 

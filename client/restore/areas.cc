@@ -14,9 +14,8 @@ using api_internal::WholeSeconds;
 Task<Status> api_internal::SetAreaAt(Shared& shared, std::string path, pb::SetAreaRequest request) {
   CO_TRY_ASSIGN(const InodeId directory, co_await WalkToLiveDirectory(shared, std::move(path)));
   request.set_inode(directory.value);
-  CO_TRY_ASSIGN(const pb::SetAreaResponse response, co_await shared.engine->SetArea(shared.cred, request));
-  if (!request.has_feed() || response.knows_feeds()) co_return Status();
-  co_return Fail(ErrorCode::kNotSupported, "this metaserver has no change feeds: upgrade it");
+  CO_TRY(co_await shared.engine->SetArea(shared.cred, request));
+  co_return Status();
 }
 
 namespace {

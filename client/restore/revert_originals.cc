@@ -45,9 +45,6 @@ Task<Result<InodeId>> SnapshotOriginals::MakeDirectory(const Attr& original, Ino
   id.set_snapshot(engine_.OriginOf(original.inode).snapshot);
   id.set_inode(LiveInode(shared_, original.inode).value);
   Result<Attr> made = co_await engine_.Undelete(shared_.cred, id, parent, name);
-  // An older metaserver can undelete a directory only from the trash, not from a snapshot. Create a new one instead.
-  if (!made && made.error().code == ErrorCode::kNotFound)
-    made = co_await engine_.Mkdir(shared_.cred, parent, name, client::kUnfinishedDirectoryMode);
   if (made) made = co_await MakeFillable(shared_, *made);
   CO_TRY(made);
   co_return made->inode;

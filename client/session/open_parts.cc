@@ -2,14 +2,10 @@
 
 #include <algorithm>
 
-#include "common/base/log.h"
-
 namespace shoal::client {
 namespace {
 
-constexpr int kOfEachList = 16384;     // entries of each list in one message
-constexpr size_t kLongestNumber = 10;  // bytes of the longest varint
-constexpr size_t kListHead = 16;
+constexpr int kOfEachList = 16384;  // entries of each list in one message
 constexpr Duration kPartTry = 10s;
 
 // Copies up to kOfEachList entries of `all`, from index `first`, into `part`. Returns false if there are none.
@@ -35,27 +31,11 @@ Task<Status> SendParts(std::shared_ptr<Connection> connection, const pb::OpenSes
   }
 }
 
-// Truncates the list of open files so that `request` fits into one message, for an older metaserver. The metaserver may
-// delete an omitted file once it is unlinked, and reads of it then fail.
-Status LeaveOutOpens(pb::OpenSessionRequest* request) {
-  google::protobuf::RepeatedField<uint64_t> opens;
-  opens.Swap(request->mutable_open_inodes());
-  const size_t rest = request->ByteSizeLong() + kListHead;
-  if (rest > kMaxMessage)
-    return Fail(ErrorCode::kTooLarge, "the metaserver is of a version that can't be told of so many locks: upgrade it");
-  opens.Truncate(std::min(opens.size(), static_cast<int>((kMaxMessage - rest) / kLongestNumber)));
-  LogWarning("the metaserver is of a version that can be told of only {} open files: upgrade it", opens.size());
-  opens.Swap(request->mutable_open_inodes());
-  return {};
-}
-
 }  // namespace
 
 Task<Status> SendListsAhead(std::shared_ptr<Connection> connection, pb::OpenSessionRequest* request) {
   if (request->ByteSizeLong() <= kMaxMessage) co_return Status{};
-  const Status sent = co_await SendParts(std::move(connection), request);
-  if (!sent && sent.error().code == ErrorCode::kInvalidArgument) co_return LeaveOutOpens(request);
-  CO_TRY(sent);
+  CO_TRY(co_await SendParts(std::move(connection), request));
   request->clear_open_inodes();
   request->clear_locks();
   request->clear_shared();

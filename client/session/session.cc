@@ -160,18 +160,7 @@ Task<Status> Session::OpenSession(std::shared_ptr<Connection> connection) {
     pb::OpenSessionResponse response;
     CO_TRY(ParseReply(*reply, response));
     CO_TRY(identity_.CheckFileSystem(response, connection->peer()));
-    if (needs_fence_ && !response.knows_generations()) {
-      co_return Fail(ErrorCode::kNotSupported,
-                     "the metaserver is too old to let a mount go on after a crash: upgrade it, and mount again");
-    }
-    needs_fence_ = false;
     const bool resumed = id() != 0 && response.session() == id() && response.resumed();
-    // An older metaserver may offer fewer request slots than this session has, and would refuse the requests in flight
-    // in the other slots. So abandon the session, and go on in a new one.
-    if (resumed && response.slots() < requests_.slots() && response.hand_in_above() == 0) {
-      link_.Abandon();
-      continue;
-    }
     if (!resumed) {
       if (const Status same = identity_.CheckHistory(response); !same) co_return Restored(same.error().message);
     }
@@ -213,13 +202,8 @@ void Session::HearTerms(const pb::OpenSessionResponse& response, BootTime asked)
   // each number to see whether it is in use.
   inodes_.Clear();
   terms_ = {.default_copies = response.default_copies(),
-            .max_waits = std::max<size_t>(kFewWaits, response.max_waits()),
+            .max_waits = response.max_waits(),
             .early = response.early(),
-            .early_symlinks = response.early_symlinks(),
-            .many_atimes = response.many_atimes(),
-            .early_links = response.early_links(),
-            .early_commits = response.early_commits(),
-            .early_xattrs = response.early_xattrs(),
             .quotas = response.quotas()};
   if (response.has_name_seed()) terms_.name_seed = response.name_seed();
   if (response.has_rights()) {

@@ -133,13 +133,6 @@ class Session {
   // - is still executed if the leases are lost meanwhile (see losses()), but then does not override other clients'
   //   changes. In that case it may also fail because it had been executed already.
   bool MayCallEarly() const;
-  // Each returns whether an asynchronous call may start now, and the metaserver supports it for that request: LINK,
-  // COMMIT_WRITE, SET_XATTR or REMOVE_XATTR, and SYMLINK.
-  bool MayLinkEarly() const { return terms_.early_links && MayCallEarly(); }
-  bool MayCommitEarly() const { return terms_.early_commits && MayCallEarly(); }
-  bool MaySetXattrsEarly() const { return terms_.early_xattrs && MayCallEarly(); }
-  bool MaySymlinkEarly() const { return terms_.early_symlinks && MayCallEarly(); }
-  bool TakesManyAtimes() const { return terms_.many_atimes; }
   // Returns true only if every change that this client has made or seen is durable, and the metaserver has answered
   // recently.
   bool IsAllDurable() const { return MayCallEarly() && !HasEarly() && synced_.value >= context_.txn.load(); }
@@ -189,23 +182,15 @@ class Session {
   // Returns the number of replicas for a new file whose directory does not set one.
   uint32_t default_copies() const { return terms_.default_copies; }
   // Returns the seed of the hash from which readdir offsets are derived (FirstCookieOf), or nullopt if the metaserver
-  // is too old to report it.
+  // uses a shortened hash, as in tests.
   std::optional<uint64_t> name_seed() const { return terms_.name_seed; }
 
  private:
-  // The limit on requests that wait for locks, with an older metaserver. It is low because such a metaserver counts
-  // them towards the connection's limit on requests in progress.
-  static constexpr size_t kFewWaits = 512;
-  // The settings and optional features that the metaserver reported when the session was last opened or resumed.
+  // The settings that the metaserver reported when the session was last opened or resumed.
   struct Terms {
     uint32_t default_copies = 0;
-    size_t max_waits = kFewWaits;
+    size_t max_waits = 0;
     bool early = false;
-    bool early_symlinks = false;
-    bool many_atimes = false;
-    bool early_links = false;
-    bool early_commits = false;
-    bool early_xattrs = false;
     bool quotas = false;
     std::optional<uint64_t> name_seed;
   };
@@ -230,8 +215,7 @@ class Session {
   ClusterIdentity identity_;
   Terms terms_;
   JournalEntry record_;
-  bool needs_fence_ = false;  // the mount's previous process crashed, and its requests may still be in flight
-  SteadyTime open_until_{};   // until then, IsStillConnected does not check the socket again
+  SteadyTime open_until_{};  // until then, IsStillConnected does not check the socket again
   KeyUser key_user_;
   SnapshotNumbers numbers_;
   ClusterClock clock_;

@@ -65,7 +65,6 @@ void Session::Inherit(JournalEntry entry) {
   link_.Inherit(record.session, std::string(uuids.substr(0, record.client_uuid_size)));
   link_.liveness().Opened({}, {}, {}, record.brief_trust != 0);
   requests_.BeginGeneration(static_cast<uint32_t>(head.generation), static_cast<uint32_t>(record.slots));
-  needs_fence_ = head.frozen == 0;
   record_ = std::move(entry);
 }
 

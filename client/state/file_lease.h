@@ -18,8 +18,8 @@ namespace shoal::client {
 //   Meanwhile, mapped pages are still written under the old lease. Reads continue under it until the last invalidation,
 //   which may wait for them; later reads wait for the next lease.
 // - A lease may be lost with the session while data written under it is still buffered. That data may be stored only if
-//   no other client has changed the file since, which Attr::foreign_change shows. An older metaserver has only one
-//   counter for all changes, so then the client must allow for its own.
+//   no other client has changed the file since, which Attr::foreign_change shows. Where that is not known (0), the
+//   counter of all changes is compared, and the client must allow for its own.
 // - Data written under a file lock that is lost must never be stored. To discard it, the client sends the write with an
 //   expected change counter that no file has, so that the metaserver refuses it.
 // - Writes that wait for the exclusive lease are registered here.

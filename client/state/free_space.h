@@ -20,8 +20,9 @@ class FreeSpace {
     plenty_ = plenty;
     hears_changes_ = true;
   }
-  // Stores whether there is enough free space to buffer writes, as the reply to an open reports it. Older metaservers
-  // report it only there. Does nothing once the metaserver has sent a notification (Hear), which may be more recent.
+  // Stores whether there is enough free space to buffer writes, as the reply to an open reports it. That reply can
+  // precede the first notification. Does nothing once the metaserver has sent a notification (Hear), which may be more
+  // recent.
   void HearOnOpen(bool plenty) {
     if (!hears_changes_) plenty_ = plenty;
   }

@@ -125,7 +125,7 @@ Task<Status> Fsync::Stabilize(StatePtr state) {
   // The writes may have been lost in spite of the sync, because their chunk's version has risen since. Ask the
   // metaserver when the last power cut may have been, and check the writes from before it.
   CO_TRY_ASSIGN(const pb::FsyncResponse answer, co_await Ask(state, true, {}));
-  if (answer.doubt_txn() == 0) co_return Status{};  // an older metaserver omits it while chunks remain to be synced
+  if (answer.doubt_txn() == 0) co_return Status{};
   co_return co_await losses_.CheckFile(state, TxnId(answer.doubt_txn()), false);
 }
 

@@ -79,7 +79,7 @@ Task<Status> OwnSync::Round(InodeId root) {
   request.set_inode(root.value);
   const Result<pb::FsyncResponse> answer =
       co_await core_.session.Call<pb::FsyncResponse>(pb::FSYNC, request, cred, CallKind::kMutate);
-  // If the root directory was removed, or an older metaserver demands read permission on it, sync the whole cluster.
+  // If the root directory was removed, or the request is refused, sync the whole cluster.
   if (!answer && (IsRemoved(answer.error()) || IsRefused(answer.error()))) co_return co_await SyncCluster();
   CO_TRY(answer);
   co_return result;

@@ -15,7 +15,7 @@ Status NoteTopRemoved(const Result<client::Attr>& removed, TreeWork& work) {
   return {};
 }
 
-// Empties `directory` recursively with one request per name, for when the metaserver can't remove the tree by itself.
+// Empties `directory` recursively with one request per name, for a tree that is too deep for REMOVE_TREE.
 // Returns true if the directory is now empty.
 Task<Result<bool>> Empty(Shared* shared, InodeId directory, client::TreePath path, std::shared_ptr<TreeWork> work) {
   client::Engine& engine = *shared->engine;
@@ -80,10 +80,10 @@ Task<Status> RemoveTree(Shared* shared, InodeId parent, std::string name, client
   do {
     if (work->given_up) co_return Fail(GivenUp());
     Result<pb::RemoveTreeResponse> part = co_await shared->engine->RemoveTree(shared->cred, request);
-    // Fall back to one request per name if the metaserver does not support this request, or the tree is too deep for
+    // Fall back to one request per name if the tree is too deep for
     // it. The position at which to resume lists a name for each level, so about 15,000 levels of long names exceed the
     // message size.
-    if (!part && (part.error().code == ErrorCode::kUnknownMethod || part.error().code == ErrorCode::kTooLarge))
+    if (!part && part.error().code == ErrorCode::kTooLarge)
       co_return co_await RemoveByNames(shared, parent, std::move(name), what.inode, work);
     if (!part) co_return Fail(std::move(part).error());
     work->files += part->removed();

@@ -14,7 +14,7 @@ bool MayBeEarly(const Core& core, const InodeState& state, const Uncommitted::Co
   const Attr* known = state.renames > 0 ? core.leases.Own(state.inode) : nullptr;
   return known && known->size == 0 && commit.end > 0 && commit.mtime_ns != 0 && !commit.kill_set_ids &&
          !state.writes_blocked && state.lease.expected_change() == 0 && core.may_write && core.gate.admits() &&
-         core.session.MayCommitEarly();
+         core.session.MayCallEarly();
 }
 
 Task<void> SendEarlyCommit(Core* core, StatePtr state, std::shared_ptr<pb::CommitWriteRequest> request,

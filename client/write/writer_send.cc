@@ -249,10 +249,8 @@ Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op,
   if (reply) {
     if (Status parsed = ParseReply(*reply, response); !parsed) reply = Fail(parsed.error());
   }
-  // Detect a copy between chunkservers whose source could not be read. An older server, which can't copy, ignores
-  // `source` and rejects the request as a write without a payload.
-  const bool refused = op->source && (reply ? response.no_source() : reply.error().code == ErrorCode::kInvalidArgument);
-  if (refused) {
+  // Detect a copy between chunkservers whose source could not be read.
+  if (op->source && reply && response.no_source()) {
     Refused(*writer, op, location->version);
   } else if (reply) {
     Applied(state, *writer, op, location, response);

@@ -167,9 +167,8 @@ uint64_t AreaOps::QuotaIdOf(InodeId directory) const {
   return area ? area->record.quota().id() : 0;
 }
 
-Task<Result<TxnId>> AreaOps::Set(CallInfo info, const pb::SetAreaRequest& request, pb::SetAreaResponse& response) {
+Task<Result<TxnId>> AreaOps::Set(CallInfo info, const pb::SetAreaRequest& request, pb::SetAreaResponse&) {
   const InodeId directory(request.inode());
-  response.set_knows_feeds(true);
   CO_TRY(CheckSettings(request));
   if (SetsQuota(request) || request.feed()) {
     CO_TRY(co_await PrepareQuota());

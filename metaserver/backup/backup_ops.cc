@@ -69,8 +69,7 @@ Task<Result<TxnId>> BackupOps::Open(CallInfo, const pb::MetaBackupOpenRequest& r
   auto newest = [&] { response.set_newest_file(NewestFile(*env_.options.files.files, log_.dir())); };
   // Do this before taking the snapshot, so that the snapshot has everything in the files up to that one.
   co_await pool_.Await(env_.loop, newest);
-  response.set_follows(request.can_follow() && primacy_);
-  if (response.follows()) co_return TxnId();
+  if (request.can_follow()) co_return TxnId();
   if (held_.size() >= kMaxHeld) {
     co_return Fail(ErrorCode::kBusy, fmt::format("{} backups are already running: try again later", held_.size()));
   }

@@ -368,7 +368,6 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   response.set_last_txn(commit_.submitted().value);
   response.set_durable_txn(commit_.durable().value);
   response.set_life(life_.id);
-  response.set_knows_parts(true);
   response.set_lease_ms(held || suspended ? 0 : Milliseconds(options_.server_lease));
   response.set_heartbeat_ms(Milliseconds(options_.heartbeat_interval));
   response.set_jitter_ms(JitterMs());

@@ -25,7 +25,6 @@ Task<Result<pb::FreezeReplicaResponse>> Converter::FreezeOne(const Job* job, con
   request.set_version(job->record.version());
   request.set_instance(replica->instance());
   request.set_lease(job->record.lease());
-  request.set_knows_failed(true);
   request.set_for_coding(true);
   co_return co_await servers_.Call<pb::FreezeReplicaResponse>(replica->server(), pb::FREEZE_REPLICA, request,
                                                               kTableTimeout);

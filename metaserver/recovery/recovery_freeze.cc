@@ -81,7 +81,6 @@ Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) 
   request.set_instance(member->replica.instance());
   request.set_lease(plan->lease);
   request.set_order(plan->order);
-  request.set_knows_failed(true);
   uint32_t server = member->replica.server();
   for (;;) {
     if (member->retired ? !servers_.IsLive(server) : servers_.IsDead(server)) {

@@ -126,7 +126,7 @@ Result<bool> SyncsOwnWrite(View& view, const Session& session, pb::Method method
 }
 
 // Changes `caller` to the owner of file `id` (or its group, if root owns it), and checks access for a sync. The
-// original caller may lack access: a sync can come after the close and a chmod, and older mounts send it as root. This
+// original caller may lack access: a sync can come after the close and a chmod. This
 // is safe, since a key that squashes only root can claim to be the owner anyway.
 Status ActAsOwner(const Sessions& sessions, View& view, pb::Caller* caller, InodeId id) {
   TRY(CheckPath(view, *caller, id, Searcher::kAnyUser));

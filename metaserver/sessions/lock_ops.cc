@@ -119,7 +119,6 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
   response.set_alone(sessions_.IsOnlyUser(session, inode));
   response.set_keep(request.keep() && MayKeep(session, inode));
   if (response.keep()) {
-    response.set_renewable(true);
     keepers_[inode] = session;
     vacated_.erase(inode);
     sessions_.Find(session)->ends_after = Now() + kLockDelegationTerm;

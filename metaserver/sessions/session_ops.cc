@@ -200,12 +200,6 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
   response.set_max_waits(kMaxParked);
   response.set_early(!(rights && rights->mounted_root()));
   response.set_quotas(!file_system_.areas.quotas().empty());
-  response.set_early_links(true);
-  response.set_early_commits(true);
-  response.set_early_xattrs(true);
-  response.set_early_symlinks(true);
-  response.set_many_atimes(true);
-  response.set_knows_generations(true);
   response.set_standbys(primacy_ != nullptr);
   response.set_now_ns(WallClock());
   response.set_machine(MachineId());

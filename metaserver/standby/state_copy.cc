@@ -130,27 +130,21 @@ Result<Position> StateCopy::Copy(Job& job) {
   TRY_ASSIGN(const std::shared_ptr<Connection> connection, RunOn(loop_, job.channel.Get(kCopyStepTime)));
   pb::MetaBackupOpenRequest open;
   open.set_can_follow(true);
-  TRY_ASSIGN(const auto snapshot, RunOn(loop_, CallTyped<pb::MetaBackupOpenResponse>(connection, pb::META_BACKUP_OPEN,
-                                                                                     open, Payload(), kCopyStepTime)));
+  TRY_ASSIGN(const auto opened, RunOn(loop_, CallTyped<pb::MetaBackupOpenResponse>(connection, pb::META_BACKUP_OPEN,
+                                                                                   open, Payload(), kCopyStepTime)));
   Position end;
-  const auto fill = [&](StateDb& state) { return Fill(job, connection, snapshot.message, state, &end); };
-  const Status made = PrepareState(options_.files, options_.data_dir, fill, snapshot.message.newest_file());
-  pb::MetaBackupCloseRequest close;
-  close.set_id(snapshot.message.id());
-  (void)RunOn(loop_, CallTyped<pb::MetaBackupCloseResponse>(connection, pb::META_BACKUP_CLOSE, close, Payload(), 1s));
-  TRY(made);
+  const auto fill = [&](StateDb& state) { return Fill(job, connection, state, &end); };
+  TRY(PrepareState(options_.files, options_.data_dir, fill, opened.message.newest_file()));
   return end;
 }
 
-Status StateCopy::Fill(Job& job, const std::shared_ptr<Connection>& connection,
-                       const pb::MetaBackupOpenResponse& opened, StateDb& state, Position* end) {
+Status StateCopy::Fill(Job& job, const std::shared_ptr<Connection>& connection, StateDb& state, Position* end) {
   const uint64_t rate = options_.copy_rate.value_or(uint64_t{64} << 20);
   const SteadyTime began = Now();
   uint64_t log_bytes = 0;
   CopyLoader loader(state);
   pb::MetaBackupReadRequest request;
-  request.set_id(opened.id());
-  if (opened.follows()) request.mutable_follow()->set_member(member_);
+  request.mutable_follow()->set_member(member_);
   while (true) {
     TRY_ASSIGN(const auto piece,
                RunOn(loop_, CallTyped<pb::MetaBackupReadResponse>(connection, pb::META_BACKUP_READ, request, Payload(),
@@ -162,9 +156,7 @@ Status StateCopy::Fill(Job& job, const std::shared_ptr<Connection>& connection,
     log_bytes += piece.message.changes().size();
     const uint64_t paced = job.bytes - std::min<uint64_t>(job.bytes, log_bytes);
     const SteadyTime due = began + std::chrono::microseconds(rate ? paced * 1'000'000 / rate : 0);
-    if (!piece.message.behind())
-      PauseUntil(opened.follows() ? std::min<SteadyTime>(due, Now() + kLogEvery) : due, job.cancelled);
-    if (!opened.follows()) continue;
+    if (!piece.message.behind()) PauseUntil(std::min<SteadyTime>(due, Now() + kLogEvery), job.cancelled);
     *request.mutable_follow()->mutable_at() = piece.message.at();
     request.mutable_follow()->set_log_only(piece.message.behind() || Now() < due);
   }

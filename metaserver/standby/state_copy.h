@@ -28,7 +28,7 @@ Status ReadLog(const GroupLog& log, const pb::LogCursor& from, pb::MetaBackupRea
 //
 // Each response has records from the primary's newest state, and the log entries since the previous response, which
 // update the records already copied. So the copy is current when it ends, however long it takes, and the primary needs
-// neither a snapshot nor a longer log. A primary of an older release serves all responses from one snapshot.
+// neither a snapshot nor a longer log.
 //
 // One copy at a time, on its own thread. Owner: the node. All methods except Stop run on the event loop.
 class StateCopy {
@@ -54,8 +54,7 @@ class StateCopy {
     std::atomic<uint64_t> bytes{0};
   };
   Result<Position> Copy(Job& job);
-  Status Fill(Job& job, const std::shared_ptr<Connection>& connection, const pb::MetaBackupOpenResponse& opened,
-              StateDb& state, Position* end);
+  Status Fill(Job& job, const std::shared_ptr<Connection>& connection, StateDb& state, Position* end);
 
   EventLoop& loop_;
   RpcContext& context_;

@@ -60,7 +60,6 @@ class InProcessCluster {
     CHECK(started.has_value());
   }
   void StopMeta() { meta_.reset(); }
-  void SetSlots(uint32_t slots) { options_.slots = slots; }  // of the next metaserver
   // A power cut of the metaserver alone: between these two nothing that it does reaches the disk. (Without a sync: see
   // sync_interval.)
   void BeginLosing() {

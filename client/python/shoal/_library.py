@@ -265,10 +265,7 @@ class _Signals(threading.local):
             self.raised = error
 
     def attend(self) -> None:
-        try:
-            watch_calls = lib.watch_calls
-        except NotImplementedError:
-            return  # with an older library, handlers run only after the call has returned
+        watch_calls = lib.watch_calls
         if self.watch is None:
             atexit.register(watch_calls, None, None)  # the library must not call into Python once that has shut down
         handling = self._handle()

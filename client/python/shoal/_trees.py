@@ -66,12 +66,6 @@ def refuse_same(files: FileSystem, source: str, target: str) -> None:
 
 
 def move(files: FileSystem, source: str, target: str, *, replace: bool) -> None:
-    try:  # an older library can rename, but has no shoal_move
-        (files.rename if replace else files.rename_noreplace)(source, target)
-        return
-    except OSError as error:
-        if error.errno != errno.EXDEV:
-            raise
     lib.move(files.connection(), named(source), named(target), replace)
 
 

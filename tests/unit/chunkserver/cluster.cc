@@ -59,7 +59,6 @@ void FakeMeta::Answer(Request request) {
       response.set_create_floor(create_floor);
       response.set_incarnation(context_.incarnation);
       response.set_life(life_);
-      response.set_knows_parts(knows_parts);
       response.set_last_txn(last_txn);
       response.set_durable_txn(durable_txn);
       return request.Answer(response);

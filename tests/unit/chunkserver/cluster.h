@@ -46,7 +46,6 @@ class FakeMeta {
   std::atomic<uint64_t> heartbeat_ms{20};
   std::atomic<uint64_t> create_floor{0};
   std::atomic<uint64_t> last_txn{0}, durable_txn{0};
-  std::atomic<bool> knows_parts{true};
   std::atomic<bool> want_inventory{false};
   std::atomic<int> said_ready{0};       // calls of INVENTORY_READY
   std::atomic<int> registration_ms{0};  // how long one takes

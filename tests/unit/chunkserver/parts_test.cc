@@ -142,26 +142,6 @@ TEST_F(PartTest, IsListedScrubbedAndReported) {
   }));
 }
 
-TEST_F(PartTest, ItsDirectoryKeepsItsFormatAndRefusesAnOldMetaserver) {
-  ASSERT_TRUE(Write({2}, 9, 0, "the first pack"));
-  EXPECT_TRUE(HasFormatForParts());
-  StopMember(2);
-  DirectoryIdentity of_another = ReadIdentity(files(), "/data").value().value();
-  of_another.parts = false;
-  ASSERT_TRUE(WriteIdentity(files(), "/data", of_another));
-  Restart(2);
-  EXPECT_TRUE(Eventually([&] { return HasFormatForParts(); }));
-
-  StopMember(2);
-  ASSERT_TRUE(files().Unlink("/data/identity"));
-  meta_->knows_parts = false;
-  StartMember(2);
-  EXPECT_TRUE(Eventually([&] { return members_[2].server->state().contains("upgrade the metaserver"); }));
-  EXPECT_FALSE(members_[2].server->serving());
-  StopMember(0);
-  Restart(0);  // Server 0 stores no erasure-coded parts, so it still registers with the old metaserver.
-}
-
 // Tests power cuts while a chunkserver builds an erasure-coded part. The parameter names the kind of sync to skip (see
 // ChunkSyncRules), or is "none".
 class PartCutTest : public CodedTest, public testing::WithParamInterface<const char*> {

@@ -50,10 +50,6 @@ TEST_F(SpaceTest, AReadOnlyDiskHasFailedAndIsNotFull) {
   pb::FreezeReplicaRequest freeze;
   freeze.set_chunk(7);
   freeze.set_instance(100);
-  EXPECT_EQ(Order<pb::FreezeReplicaResponse>(0, pb::FREEZE_REPLICA, freeze).error().code, ErrorCode::kIo)
-      << "so a metaserver of an earlier version leaves it out";
-  freeze.set_order(1);
-  freeze.set_knows_failed(true);
   EXPECT_TRUE(Order<pb::FreezeReplicaResponse>(0, pb::FREEZE_REPLICA, freeze)->message.failed());
 }
 

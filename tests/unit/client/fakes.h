@@ -172,6 +172,7 @@ class FakeMeta : public FakeServer {
       response.set_session(response.resumed() ? m.session() : 7 + sessions.size());
       response.set_timeout_ms(timeout_ms);
       response.set_slots(slots);
+      response.set_max_waits(512);
       response.set_cluster_uuid("test");
       r.Answer(response);
     });

@@ -190,25 +190,6 @@ TEST_F(ClientFar, ATreeIsRemovedInAFewRoundTrips) {
   EXPECT_TRUE(left->entries.empty());
 }
 
-TEST_F(ClientFar, AnOlderMetaserverMayKnowFewerSlots) {
-  cluster.StopMeta();
-  // Close the old connection now. A call that was still sent on it would not be repeated in a new session, and would
-  // fail.
-  relay.Heal();
-  cluster.SetSlots(64);
-  cluster.StartMeta();
-  std::vector<std::future<Result<Attr>>> made;  // 100 concurrent calls, more than the 64 request slots
-  for (int i = 0; i < 100; ++i) {
-    made.push_back(std::async(std::launch::async, [&, i] {
-      return far.Run(far.engine().Mkdir(far.cred(), kRootInode, "d" + std::to_string(i), 0755));
-    }));
-  }
-  for (auto& one : made) {
-    const Result<Attr> directory = one.get();
-    EXPECT_TRUE(directory) << ToString(directory.error());
-  }
-}
-
 // Removing a few files must not make a client take exclusive leases on their neighbours. If it then went offline, like
 // a laptop that is closed, other clients would have to wait for those files.
 TEST_F(ClientFar, WhoRemovesAFewFilesTakesNoMoreLeases) {

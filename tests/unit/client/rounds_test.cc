@@ -211,15 +211,14 @@ TEST_F(OverwriteRounds, ASizeIsCommittedOnlyBehindItsBytes) {
 // renames, so it waits for the metaserver's reply.
 class RenameRounds : public testing::Test {
  protected:
-  void Start(bool early_commits) {
-    c.meta.SetHook(pb::OPEN_SESSION, [early_commits](Request& request) {
+  void Start() {
+    c.meta.SetHook(pb::OPEN_SESSION, [](Request& request) {
       pb::OpenSessionResponse response;
       response.set_session(1);
       response.set_timeout_ms(30000);
       response.set_slots(256);  // enough for asynchronous requests, which must leave some slots free
       response.set_cluster_uuid("test");
       response.set_early(true);
-      response.set_early_commits(early_commits);
       request.Answer(response);
       return true;
     });
@@ -270,7 +269,7 @@ TEST_F(RenameRounds, ItFollowsTheCommitAtOnceAndFailsWithIt) {
     request.AnswerError({ErrorCode::kStale, "the file lacks what was written to it"});
     return true;
   });
-  Start(true);
+  Start();
   ASSERT_NO_FATAL_FAILURE(BeginEarly());
   EXPECT_TRUE(Eventually([&] { return c.meta.Count(pb::RENAME) == 1; }));
   EXPECT_EQ(rename.caller().after(), commit.caller().early());
@@ -278,13 +277,6 @@ TEST_F(RenameRounds, ItFollowsTheCommitAtOnceAndFailsWithIt) {
   EXPECT_EQ(rename.committed_mtime_ns(), commit.mtime_ns());
   RefuseCommit();
   EXPECT_EQ(c.meta.Count(pb::RENAME), 1);
-}
-
-TEST_F(RenameRounds, ItWaitsForTheCommitOfAnOlderMetaserver) {
-  Start(false);
-  EXPECT_FALSE(Begin());
-  RefuseCommit();
-  EXPECT_EQ(c.meta.Count(pb::RENAME), 0);
 }
 
 // Tests page-sized reads of a newly written file of 2 MB. The client is configured as in a mount, where read-ahead in

@@ -325,7 +325,7 @@ TEST(ClientAcls, NameATenantByItsIdInTheCluster) {
   EXPECT_FALSE(MayAccess(attr, user.Acting(anybody), R_OK));
 }
 
-TEST(ClientAcls, AnOlderMetaserverIsAsked) {
+TEST(ClientAcls, WithoutCachedXattrsTheMetaserverIsAsked) {
   const Attr attr{.mode = S_IFREG | 0666, .uid = kAnn};
   EXPECT_TRUE(MayAccess(attr, CredOfUser(kAnn), R_OK)) << "no ACL concerns the owner";
   EXPECT_FALSE(MayAccess(attr, CredOfUser(kAnn), W_OK)) << "it may be immutable";

@@ -220,14 +220,7 @@ final class Copy {
     /** The inode of the nearest directory with a quota; 0: there is none. */
     private static long quotaAbove(ClusterPath path) throws IOException {
         String directory = path.absolute().substring(0, path.absolute().lastIndexOf('/') + 1);
-        try {
-            return path.getFileSystem().client().getQuota(directory).map(Quota::inode).orElse(0L);
-        } catch (ShoalException error) {
-            if (error.errno() == Errors.EOPNOTSUPP) { // the servers are older than quotas
-                return 0;
-            }
-            throw error;
-        }
+        return path.getFileSystem().client().getQuota(directory).map(Quota::inode).orElse(0L);
     }
 
     /** Moves a file, link or empty directory by copying and removing it, for when a rename is impossible. */
