@@ -45,8 +45,8 @@ struct DiskUsage {
   }
 };
 
-// Returns the bytes taken by replicas and other files, from the status of a cluster, server or disk. Older metaservers
-// don't report that, so for them it returns the bytes of replicas alone.
+// Returns the bytes taken by replicas and other files, from the status of a cluster, server or disk. If the status
+// lacks that figure, returns the bytes of replicas alone.
 template <typename Message>
 uint64_t FilledBytes(const Message& status) {
   return status.has_filled_bytes() ? status.filled_bytes() : status.used_bytes();

@@ -198,7 +198,7 @@ std::string CopiesText(const pb::Overview& overview) {
 // Returns a line that explains why no repair is running although chunks lack copies.
 std::string WaitingText(const pb::Overview& overview) {
   const uint64_t waiting = overview.recovery().waiting();
-  if (waiting == 0) return "waiting for servers that are down\n";  // an older metaserver does not count them
+  if (waiting == 0) return "waiting for servers that are down\n";
   const bool readable = waiting > overview.status().chunks_unavailable() + overview.status().chunks_lost();
   if (AreShortOfParts(overview)) {
     return readable ? "waiting for another machine with free space, for the missing copies or parts\n"

@@ -386,8 +386,6 @@ Task<Result<TxnId>> ClientKeys::List(CallInfo info, const pb::ListKeysRequest& r
   for (const auto& [id, session] : sessions_.all()) {
     if (session->client_key == 0) add(session->name, session->host, session->keys);
   }
-  response.set_knows_roots(true);
-  response.set_knows_monitors(true);
   for (pb::ListKeysResponse::Client& client : *response.mutable_clients()) {
     const InodeId root(client.key().rights().root());
     bool shown = false;

@@ -27,8 +27,4 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
                                          const std::string& newer_backup = {},
                                          std::span<const std::string> crash_loops = {});
 
-// An old `shoal health` skips the codes that it does not know. If it would call the cluster well for that reason, this
-// repeats the worst check under a code that it knows.
-void AddCheckForOldCommands(pb::Overview* overview);
-
 }  // namespace shoal::meta

@@ -21,9 +21,6 @@ constexpr Duration kPageTime = 1s;
 const size_t kMostInWork = TestCap<size_t>(1024, 4);
 const size_t kChunksAhead = TestCap<size_t>(64);
 const int kMaxFindings = TestCap<int>(200);  // the most findings in one reply
-// How many findings of a scrub are kept in full, for older `shoal` commands that ask for them again instead of setting
-// `flags_only`.
-const size_t kMaxKept = TestCap<size_t>(10000);
 const size_t kMaxQueued = TestCap<size_t>(10000);
 
 }  // namespace
@@ -74,8 +71,7 @@ struct ScrubOps::Run : WalkRun {
   uint64_t chunks = 0, replicas = 0, parts = 0, bytes = 0;
   std::deque<pb::ScrubFinding> fresh;  // findings not yet sent to the client
   std::vector<Kept> kept;
-  size_t checked = 0;                   // how many entries of `kept` Repairs has checked in its current pass
-  std::vector<pb::ScrubFinding> first;  // the full findings for the first kMaxKept entries of `kept`
+  size_t checked = 0;  // how many entries of `kept` Repairs has checked in its current pass
 };
 
 ScrubOps::ScrubOps(const ChunkContext& context, ChunkChecker& checker, WalkThread& thread)
@@ -105,7 +101,7 @@ Task<Result<TxnId>> ScrubOps::Scrub(CallInfo info, const pb::ScrubRequest& reque
   auto run = std::static_pointer_cast<Run>(taken);
   Status done;
   if (request.repairs()) {
-    done = co_await Repairs(run.get(), request.flags_only(), &response);
+    done = co_await Repairs(run.get(), &response);
   } else {
     auto make = [&] {
       run->accept_old = request.accept_old();
@@ -184,7 +180,6 @@ Task<void> ScrubOps::CheckOne(std::shared_ptr<Run> run, Item item) {
     finding.set_why(found.why);
     finding.set_repaired(found.repaired);
     run->kept.push_back({item.chunk, found.instance, found.what, found.repaired});
-    if (run->first.size() < kMaxKept) run->first.push_back(finding);
     run->fresh.push_back(std::move(finding));
   }
   background_.Changed();
@@ -192,7 +187,7 @@ Task<void> ScrubOps::CheckOne(std::shared_ptr<Run> run, Item item) {
 
 // Reports which of a scrub's findings have been repaired by now. A replica counts as repaired once it is healed or no
 // longer in its chunk's record, and the chunk has all the copies that it should.
-Task<Status> ScrubOps::Repairs(Run* run, bool flags_only, pb::ScrubResponse* response) {
+Task<Status> ScrubOps::Repairs(Run* run, pb::ScrubResponse* response) {
   const ClusterHealth health(servers_, damage_);
   const SteadyTime until = Now() + kPageTime;
   // Each call checks findings for at most kPageTime. The next call resumes where it stopped, or starts over if it got
@@ -217,9 +212,6 @@ Task<Status> ScrubOps::Repairs(Run* run, bool flags_only, pb::ScrubResponse* res
     const Run::Kept& kept = run->kept[i];
     if (i % 8 == 0) flags.push_back(0);
     if (kept.repaired) flags.back() = static_cast<char>(flags.back() | 1 << i % 8);
-    if (flags_only || i >= run->first.size()) continue;
-    run->first[i].set_repaired(kept.repaired);
-    *response->add_findings() = run->first[i];
   }
   response->set_run(run->id);
   response->set_done(true);

@@ -27,7 +27,7 @@ class ScrubOps : ChunkContext {
   Task<Result<TxnId>> Scrub(CallInfo info, const pb::ScrubRequest& request, pb::ScrubResponse& response);
   Task<Status> Page(std::shared_ptr<Run> run, pb::ScrubResponse* response);
   Task<void> CheckOne(std::shared_ptr<Run> run, Item item);
-  Task<Status> Repairs(Run* run, bool flags_only, pb::ScrubResponse* response);
+  Task<Status> Repairs(Run* run, pb::ScrubResponse* response);
   Task<Result<TxnId>> Scrubbed(CallInfo info, const pb::ScrubbedRequest& request, pb::ScrubbedResponse& response);
   void StartSome();
   Task<void> Compare(ChunkId chunk);

@@ -236,7 +236,6 @@ Task<Result<TxnId>> TopOps::Top(CallInfo info, const pb::TopRequest& request, pb
     CO_TRY(co_await FillOverview(response.mutable_overview()));
     if (request.brief()) AddBusySessions(&response);
     else co_await AddLeftOut(response.mutable_overview()->mutable_status());
-    if (!request.any_code()) AddCheckForOldCommands(response.mutable_overview());
   }
   co_return TxnId();
 }

@@ -59,7 +59,6 @@ void AddKept(HttpServer& http, const std::string& path, std::function<HttpAnswer
 HttpAnswer StatusPage(const PageSource& source, bool whole) {
   pb::TopRequest request;
   request.set_overview(true);
-  request.set_any_code(true);
   request.set_brief(true);
   auto top = source.top(request);
   if (!top) return Failed(top.error());

@@ -3,6 +3,8 @@
 
 #include <chrono>
 #include <nlohmann/json.hpp>
+#include <ranges>
+#include <utility>
 
 #include "common/base/clock.h"
 #include "common/proto/events.pb.h"
@@ -39,14 +41,8 @@ std::string KindsText() {
          "\nEvents of single chunks are shown only if they are warnings or errors, unless --all or --kind is given.";
 }
 
-// An older metaserver does not know these filters.
-bool IsWanted(const pb::EventsRequest& request, const pb::Event& event) {
-  return event.severity() >= request.at_least() && (!request.until_ns() || event.time_ns() <= request.until_ns());
-}
-
-void PrintLines(const Command& command, const pb::EventsRequest& request, const pb::EventsResponse& response) {
+void PrintLines(const Command& command, const pb::EventsResponse& response) {
   for (const pb::Event& event : response.events()) {
-    if (!IsWanted(request, event)) continue;
     if (command.json()) {
       command.PrintLine(EventJson(event));
     } else {
@@ -63,7 +59,7 @@ int Follow(ClusterCommand& command, pb::EventsRequest request) {
   for (;;) {
     auto response = command.metaserver().Call<pb::EventsResponse>(pb::EVENTS, request, kWait + 10s);
     if (response) {
-      PrintLines(command, request, *response);
+      PrintLines(command, *response);
       request.set_after(response->last());
       request.set_since_ns(0);
       request.set_max(0);
@@ -138,15 +134,12 @@ int RunEvents(const Arguments& arguments) {
   if (!response) return command.Fail(response.error(), "shoal status");
   nlohmann::ordered_json events = nlohmann::ordered_json::array();
   Table table = EventTable();
-  std::vector<const pb::Event*> wanted;
-  for (const pb::Event& event : response->events()) {
-    if (IsWanted(request, event)) wanted.push_back(&event);
-  }
-  if (wanted.size() < most && response->dropped_ns() > *from)
+  const auto& found = response->events();
+  if (std::cmp_less(found.size(), most) && response->dropped_ns() > *from)
     command.Warn(fmt::format("not all events up to {} are kept", LocalTime(response->dropped_ns())));
-  for (size_t i = wanted.size() - std::min(most, wanted.size()); i < wanted.size(); ++i) {
-    events.push_back(EventJson(*wanted[i]));
-    AddEvent(table, *wanted[i]);
+  for (const pb::Event& event : found | std::views::drop(found.size() - std::min<size_t>(most, found.size()))) {
+    events.push_back(EventJson(event));
+    AddEvent(table, event);
   }
   return command.Answer({{"events", std::move(events)}}, table.empty() ? "No events.\n" : table.Text());
 }

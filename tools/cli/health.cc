@@ -47,17 +47,11 @@ std::optional<pb::HealthCheck> BackupNote(const pb::Overview& overview) {
   const pb::BackupState& backups = overview.backups();
   if (!overview.has_backups() || backups.newest_ns() != 0 || overview.cluster_backup().current_ns() != 0)
     return std::nullopt;
-  // With chunkservers that can keep one, it is a matter of seconds until one is found or made.
-  const bool other_version = std::ranges::count(overview.checks(), "VERSIONS_DIFFER", &pb::HealthCheck::code) > 0;
-  if (overview.cluster_backup().mode() == pb::ClusterBackupState::ON &&
-      (overview.cluster_backup().failure().empty() || !other_version))
-    return std::nullopt;
+  // It is a matter of seconds until one is found on the chunkservers, or made.
+  if (overview.cluster_backup().mode() == pb::ClusterBackupState::ON) return std::nullopt;
   pb::HealthCheck note;
   note.set_code("NO_BACKUP");
-  if (overview.cluster_backup().mode() != pb::ClusterBackupState::OFF) {
-    note.set_text("the chunkservers have no backup of the metadata yet; without the metadata all files are lost");
-    note.set_next("shoal meta backup --to-cluster");
-  } else if (backups.directory().empty()) {
+  if (backups.directory().empty()) {
     note.set_text(
         "there is no metadata backup, unless you make them yourself; without the metadata all files are lost");
     note.set_next(

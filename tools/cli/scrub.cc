@@ -44,8 +44,6 @@ class Scrub {
     do {
       auto part = cluster_.Run(cluster_.engine().Scrub(request));
       if (!part) return Fail(part.error());
-      if (accept_old && !part->has_accepted())
-        return Fail(ErrorCode::kNotSupported, "the metaserver is too old for --accept-old: upgrade it");
       last_ = *part;
       for (const auto& finding : part->findings()) findings_.push_back(finding);
       request.mutable_walk()->set_run(part->run());
@@ -64,15 +62,11 @@ class Scrub {
       request.mutable_walk()->set_run(last_.run());
       request.mutable_walk()->set_page(pages_);
       request.set_repairs(true);
-      request.set_flags_only(true);
       auto answer = cluster_.Run(cluster_.engine().Scrub(request));
       if (!answer) return Fail(answer.error());
       const std::string& flags = answer->repaired();
       for (size_t i = 0; i < std::min(findings_.size(), flags.size() * 8); ++i)
         findings_[i].set_repaired((static_cast<uint8_t>(flags[i / 8]) >> i % 8 & 1) != 0);
-      // An older metaserver repeats the first findings instead.
-      for (int i = 0; i < answer->findings_size() && i < static_cast<int>(findings_.size()); ++i)
-        findings_[i] = answer->findings(i);
       if (Repaired() == Problems() || std::chrono::steady_clock::now() >= until) break;
       progress_.Show(fmt::format("{} of {} repaired ...", Repaired(), Problems()));
       std::this_thread::sleep_for(kPollRepairs);

@@ -36,7 +36,6 @@ Result<pb::StatPathResponse> Ask(Cluster& cluster, const Target& target) {
     *all.mutable_attr() = part->attr();
     if (first == 0) all.set_policy(part->policy());
     if (all.not_known().empty()) all.set_not_known(part->not_known());
-    if (part->has_opener_count()) all.set_opener_count(part->opener_count());
     all.mutable_openers()->MergeFrom(part->openers());
     all.mutable_extents()->MergeFrom(part->extents());
     all.mutable_health()->MergeFrom(part->health());
@@ -45,7 +44,7 @@ Result<pb::StatPathResponse> Ask(Cluster& cluster, const Target& target) {
   }
 }
 
-// The word of its ReplicaCondition; an older metaserver tells only what is live.
+// The word of its ReplicaCondition; without one, only whether it is live.
 std::string StateOf(const pb::Replica& replica, const pb::ChunkHealth& health) {
   for (const auto& r : health.replicas()) {
     if (r.instance() == replica.instance()) return r.state();
@@ -110,9 +109,7 @@ const pb::ChunkHealth& HealthOf(const pb::StatPathResponse& stat, int i) {
   return i < stat.health_size() ? stat.health(i) : pb::ChunkHealth::default_instance();
 }
 
-// Null: the metaserver is older, and does not tell.
 nlohmann::ordered_json OpenersJson(const pb::StatPathResponse& stat) {
-  if (!stat.has_opener_count()) return nullptr;
   nlohmann::ordered_json openers = nlohmann::ordered_json::array();
   for (const pb::Opener& one : stat.openers())
     openers.push_back({{"session", one.session()}, {"name", one.name()}, {"host", one.host()}, {"opens", one.opens()}});
@@ -120,7 +117,6 @@ nlohmann::ordered_json OpenersJson(const pb::StatPathResponse& stat) {
 }
 
 std::string OpenersText(const pb::StatPathResponse& stat) {
-  if (!stat.has_opener_count()) return {};
   std::string text = stat.openers().empty() ? "  not open\n" : "";
   for (const pb::Opener& one : stat.openers()) {
     text += fmt::format("  open {} on {} by session {:x}: {}\n", one.opens() == 1 ? "once" : Count(one.opens(), "time"),

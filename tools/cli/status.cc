@@ -40,22 +40,13 @@ static void NameOwner(pb::HealthCheck* check) {
 Result<pb::TopResponse> AskOverview(MetaConnection& connection, bool whole) {
   pb::TopRequest request;
   request.set_overview(true);
-  request.set_any_code(true);
   request.set_brief(true);
   auto top = connection.Call<pb::TopResponse>(pb::TOP, request);
   for (int i = 0; top && i < top->overview().checks_size(); ++i) NameOwner(top->mutable_overview()->mutable_checks(i));
   if (top && whole) {
     TRY(AddLeftOut(ServersOver(connection), ClientsOver(connection), top->mutable_overview()->mutable_status()));
   }
-  if (top || top.error().code != ErrorCode::kUnknownMethod) return top;
-  // A metaserver of the version before: it knows the rest.
-  pb::ClusterStatusRequest old;
-  TRY_ASSIGN(auto status, connection.Call<pb::ClusterStatusResponse>(pb::CLUSTER_STATUS, old));
-  pb::TopResponse answer;
-  pb::Overview& overview = *answer.mutable_overview();
-  *overview.mutable_status() = std::move(status);
-  for (pb::HealthCheck& check : meta::CheckHealth(overview, {}, false)) *overview.add_checks() = std::move(check);
-  return answer;
+  return top;
 }
 
 void WarnOfLosses(Command& command, const pb::TopResponse& top) {

@@ -220,7 +220,6 @@ int AreaCommand::Fail(const std::string& what, const Location& location, const F
         if (command_.settings().borrows()) next = "ask an administrator";
         break;
       case EDQUOT: next = "make room, or raise the limit: shoal quota show" + cluster_flags_; break;
-      case EOPNOTSUPP: next = "see whether all servers are upgraded: shoal status" + cluster_flags_; break;
       case ECANCELED: next = "a part of it may be done: run it again"; break;
       case ENOSPC:
       case ETIMEDOUT:

@@ -61,19 +61,6 @@ std::string CountsText(const pb::SnapshotRetention& counts) {
   return parts.empty() ? "" : fmt::format("{} snapshots", fmt::join(parts, " and "));
 }
 
-// Returns how many snapshots would expire at once under `schedule`. Used when the metaserver is too old to report that
-// number itself.
-FsResult<uint64_t> CountSurplus(AreaCommand& run, const Location& dir, const pb::SnapshotSchedule& schedule) {
-  TRY_ASSIGN(const auto snapshots, run.fs().ListSnapshots(dir.path));
-  int64_t all = 0, old = 0;
-  for (const SnapshotInfo& one : snapshots) {
-    if (!one.scheduled || one.inherited) continue;
-    ++all;
-    old += one.created + Duration(schedule.keep_ns()) < run.now();
-  }
-  return std::clamp<int64_t>(all - schedule.keep_ns() / schedule.every_ns(), 0, old);
-}
-
 // Returns the snapshot, quota and trash settings of `dir` itself, not inherited ones. Returns an empty record if it has
 // none.
 FsResult<pb::AreaRecord> OwnSettings(AreaCommand& run, const Location& dir) {
@@ -158,22 +145,12 @@ int RunSnapshotSchedule(const Arguments& arguments) {
   *trial.mutable_retention() = flags.Counts();
   const auto tried = run.Ask(&client::Engine::GetAreas, dir, trial);
   if (!tried) return run.Fail("read the schedule of", dir, tried.error());
-  // An old metaserver would ignore --daily, --weekly and --monthly, apply only --keep, and so delete the snapshots that
-  // those options should retain.
-  if (flags.has_counts() && !tried->has_would_expire()) {
-    return run.Fail(Failure::Of({ErrorCode::kNotSupported,
-                                 "the metaserver is too old for --daily, --weekly and --monthly; nothing was changed"},
-                                "upgrade the metaserver"));
-  }
   const bool shortens = flags.keep && (!before->has_schedule() || wanted->keep_ns() < before->schedule().keep_ns());
-  FsResult<uint64_t> expiring = 0;
-  if (shortens || flags.Lowers(before->retention()))
-    expiring = tried->has_would_expire() ? tried->would_expire() : CountSurplus(run, dir, *wanted);
-  if (!expiring) return run.Fail("list the snapshots of", dir, expiring.error());
-  if (*expiring > 0 && !flags.force) {
-    if (!flags.Lowers(before->retention())) return run.Fail(KeepWouldDelete(*flags.keep, Count(*expiring, "snapshot")));
+  const uint64_t expiring = shortens || flags.Lowers(before->retention()) ? tried->would_expire() : 0;
+  if (expiring > 0 && !flags.force) {
+    if (!flags.Lowers(before->retention())) return run.Fail(KeepWouldDelete(*flags.keep, Count(expiring, "snapshot")));
     return run.Fail(
-        Failure::Of({ErrorCode::kNotEmpty, fmt::format("that would delete {} at once", Count(*expiring, "snapshot"))},
+        Failure::Of({ErrorCode::kNotEmpty, fmt::format("that would delete {} at once", Count(expiring, "snapshot"))},
                     "to keep one of them, give it a name with 'shoal snapshot rename'; then add --force"));
   }
 
@@ -182,7 +159,7 @@ int RunSnapshotSchedule(const Arguments& arguments) {
   *request.mutable_retention() = flags.Counts();
   if (auto set = run.Ask(&client::Engine::SetArea, dir, request); !set)
     return run.Fail("set the schedule of", dir, set.error());
-  return ShowSchedule(run, dir, true, *expiring);
+  return ShowSchedule(run, dir, true, expiring);
 }
 
 }  // namespace shoal::cli

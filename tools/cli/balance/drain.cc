@@ -50,8 +50,6 @@ class Emptying {
     for (const pb::BalancedServer& s : status.servers()) {
       if (s.id() == server_.server()) Look(s);
     }
-    // An older metaserver knows only the time of all moves.
-    if (disk_.empty() && status.has_eta() && !status.eta_measured()) seconds_left = status.eta_seconds();
     if (StateIn(status) == BalancerState::kStopped) seconds_left.reset();
   }
 

@@ -18,11 +18,6 @@ namespace {
 int AskBalance(ClusterCommand& command, const pb::RebalanceRequest& request) {
   auto status = command.Ask<pb::RebalanceResponse>(pb::REBALANCE, request, "shoal status", 600s);
   if (!status) return command.Fail(status.error());
-  if (request.automatic_rate() && !status->automatic_rate()) {
-    return command.Fail(
-        Error{ErrorCode::kNotSupported, "the metaserver is too old for --rate auto, and keeps its rate"},
-        "upgrade the metaserver");
-  }
   return command.Answer(BalanceJson(*status), BalanceText(*status));
 }
 

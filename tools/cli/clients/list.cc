@@ -60,8 +60,6 @@ Result<InodeId> InodeOf(MetaConnection& metaserver, const Target& target) {
 }
 
 Failure NotAnswered(const Error& error, const ClientSettings& settings) {
-  if (error.code == ErrorCode::kUnknownMethod)
-    return Failure::Of({error.code, "the metaserver is of a version without this command"}, "upgrade the metaserver");
   const bool silent = error.code == ErrorCode::kUnavailable || error.code == ErrorCode::kTimeout;
   return silent ? NoAnswer(error, settings) : Failure::Of(error);
 }

@@ -8,8 +8,6 @@
 
 #include "common/base/clock.h"
 #include "common/base/printable.h"
-#include "common/base/version.h"
-#include "common/cluster/states.h"
 #include "common/report/event.h"
 #include "common/report/values.h"
 #include "common/rpc/client_key.h"
@@ -68,34 +66,6 @@ const char* Conflict(const Options& options, const pb::ClientRights& rights, boo
   return nullptr;
 }
 
-// Returns a failure if the metaserver is too old to support the requested rights. Such a metaserver would register the
-// new client key, but then refuse clients that use it.
-std::optional<Failure> CheckKnown(MetaConnection& metaserver, const pb::ClientRights& rights, bool confined) {
-  const char* newer = rights.monitor() ? "--monitor" : rights.root_squash() ? "--root-squash" : nullptr;
-  if (!newer && !confined) return std::nullopt;
-  const auto keys = metaserver.Call<pb::ListKeysResponse>(pb::LIST_KEYS, pb::ListKeysRequest());
-  if (!keys) return Failure::Of(keys.error());
-  if (newer ? keys->knows_monitors() : keys->knows_roots()) return std::nullopt;
-  return Failure::Of(
-      {ErrorCode::kNotSupported, fmt::format("the metaserver is too old for {}", newer ? newer : "--root")},
-      "upgrade all servers");
-}
-
-// Fails if a live chunkserver is older than 0.5. Those refuse a key with --root-squash, so reads with it would wait
-// until they are upgraded.
-std::optional<Failure> CheckChunkservers(MetaConnection& metaserver) {
-  const auto list = metaserver.ServersWithoutDisks();
-  if (!list) return Failure::Of(list.error());
-  for (const pb::ServerStatus& server : list->servers()) {
-    const bool knows = server.version() == Version() || strverscmp(server.version().c_str(), "0.5") >= 0;
-    if (knows || StateIn(server) != ServerState::kLive) continue;
-    return Failure::Of({ErrorCode::kNotSupported,
-                        fmt::format("chunkserver {} is too old for --root-squash", Printable(server.name()))},
-                       "upgrade all servers");
-  }
-  return std::nullopt;
-}
-
 std::expected<InodeId, Failure> FindRoot(MetaConnection& metaserver, const Target& root) {
   const Result<InodeId> found = InodeOf(metaserver, root);
   if (found) return *found;
@@ -151,8 +121,6 @@ int RunKeyClient(const Arguments& arguments) {
   auto cluster = command.settings().LoadClusterKey();
   if (!cluster) return command.Fail(cluster.error());
   if (auto exit = command.Connect()) return *exit;
-  if (const auto unknown = CheckKnown(command.metaserver(), rights, confined)) return command.Fail(*unknown);
-  if (const auto old = root_squash ? CheckChunkservers(command.metaserver()) : std::nullopt) return command.Fail(*old);
   if (confined) {
     const auto found = FindRoot(command.metaserver(), *target);
     if (!found) return command.Fail(found.error());

@@ -85,8 +85,6 @@ int BackUpToCluster(ClusterCommand& command) {
   FlushMounts(command, command.settings());
   const auto made =
       command.metaserver().Call<pb::BackUpToClusterResponse>(pb::BACK_UP_TO_CLUSTER, pb::BackUpToClusterRequest(), 1h);
-  if (!made && made.error().code == ErrorCode::kUnknownMethod)
-    return command.Fail(Error{ErrorCode::kNotSupported, "the metaserver is too old for that"}, "upgrade all servers");
   if (!made) return command.Fail(made.error(), "shoal health");
   const std::vector<std::string> servers(made->servers().begin(), made->servers().end());
   return command.Answer(

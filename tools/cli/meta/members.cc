@@ -15,12 +15,8 @@ namespace {
 
 constexpr Duration kStatusTime = 2s, kAskAgain = 20ms;
 
-// Asks a metaserver for its standby status. An older version lacks the method and has no standbys, so it yields an
-// empty status.
 Result<pb::StandbyStatusResponse> AskStatus(MetaConnection& metaserver) {
-  auto status = metaserver.Call<pb::StandbyStatusResponse>(pb::STANDBY_STATUS, pb::StandbyStatusRequest(), kStatusTime);
-  if (!status && status.error().code == ErrorCode::kUnknownMethod) return pb::StandbyStatusResponse();
-  return status;
+  return metaserver.Call<pb::StandbyStatusResponse>(pb::STANDBY_STATUS, pb::StandbyStatusRequest(), kStatusTime);
 }
 
 void AddAddresses(const pb::StandbyStatusResponse& status, std::vector<Address>* addresses) {
@@ -117,10 +113,6 @@ std::expected<void, Failure> ChangeMembers(const ClientSettings& settings, const
   request.set_name(change == pb::ChangeStandbysRequest::ENABLE ? metaserver->address().host : name);
   const auto changed = metaserver->Call<pb::ChangeStandbysResponse>(pb::CHANGE_STANDBYS, request);
   if (changed) return {};
-  if (changed.error().code == ErrorCode::kUnknownMethod) {
-    return std::unexpected(Failure::Of({ErrorCode::kNotSupported, "the metaserver's version knows no standbys"},
-                                       "upgrade the metaserver"));
-  }
   return std::unexpected(Failure::Of(changed.error(), "shoal meta standby status"));
 }
 

@@ -102,7 +102,7 @@ int RunMetaStandbyEnable(const Arguments& arguments) {
   ClusterCommand command("meta standby enable",
                          "Makes the metaserver the primary of several, which others can then join.");
   command.options().Epilogue(
-      "shoal-etcd must run beside the metaserver: apt install etcd-server; systemctl enable --now shoal-etcd. Programs wait for a moment, and go on. Older versions can't open the metadata until 'shoal meta standby disable'.");
+      "shoal-etcd must run beside the metaserver: apt install etcd-server; systemctl enable --now shoal-etcd. Programs wait for a moment, and go on.");
   if (auto exit = command.Parse(arguments)) return *exit;
   const auto status = ChangeAndAwait(command, pb::ChangeStandbysRequest::ENABLE, "", kChangeTimeout);
   if (!status) return command.Fail(status.error());

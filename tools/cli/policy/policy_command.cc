@@ -113,8 +113,6 @@ Result<pb::CheckPolicyResponse> PolicyCommand::Walk(pb::CheckPolicyRequest reque
 }
 
 int PolicyCommand::Fail(const Error& error) {
-  if (error.code == ErrorCode::kUnknownMethod)
-    return command_.Fail(Error{ErrorCode::kNotSupported, "the metaserver is too old for policies"}, "upgrade it");
   Failure failure = Failure::Of(error);
   if (has_path()) failure.message = Printable(target_.shown) + ": " + failure.message;
   return command_.Fail(failure);

@@ -96,11 +96,6 @@ int RunPolicySet(const Arguments& arguments) {
   *request.mutable_change() = *change;
   const auto set = policy.Ask(request);
   if (!set) return policy.Fail(set.error());
-  if (change->has_keep_small() && set->policy().keep_small() != change->keep_small()) {
-    return command.Fail(
-        Failure::Of({ErrorCode::kNotSupported, "the metaserver is too old for --keep-small, and has ignored it"},
-                    "upgrade the metaserver, and repeat this command"));
-  }
   PolicyReport report = policy.Describe(*set);
   report.object.update({{"policy_before", PolicyJson(set->policy_before())}, {"copies_before", set->copies_before()}});
   const std::string before = StorageText(set->policy_before(), set->copies_before());

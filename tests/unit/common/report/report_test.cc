@@ -120,7 +120,7 @@ TEST_F(StatusTextTest, TheFiguresOfSpaceAddUp) {
 }
 
 TEST_F(StatusTextTest, TheCareOfTheMetadata) {
-  EXPECT_EQ(StatusText(top).find("metadata  "), std::string::npos) << "an older metaserver says nothing of it";
+  EXPECT_EQ(StatusText(top).find("metadata  "), std::string::npos);
   pb::BackupState& backups = *overview.mutable_backups();
   EXPECT_EQ(Line("metadata  "), "not backed up automatically");
   backups.set_directory("/backup");

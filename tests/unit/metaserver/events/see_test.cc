@@ -255,22 +255,6 @@ TEST(HealthTest, BackupsThatFailOrAreLateAndDamagedMetadata) {
   EXPECT_EQ(CheckHealth(overview, {}, false)[0].next(), "repair it");
 }
 
-TEST(HealthTest, OldCommandsGetATroubleThatTheyKnow) {
-  auto last_code = [](std::initializer_list<const char*> codes) {
-    pb::Overview overview;
-    for (const char* code : codes) {
-      pb::HealthCheck* check = overview.add_checks();
-      check->set_code(code);
-      check->set_severity(FindHealthCode(code)->severity);
-    }
-    AddCheckForOldCommands(&overview);
-    return overview.checks().rbegin()->code();
-  };
-  EXPECT_EQ(last_code({"PARTS_CROWDED", "DRAINING"}), "FEW_SERVERS");
-  EXPECT_EQ(last_code({"PARTS_CROWDED", "SERVER_AWAY"}), "SERVER_AWAY");
-  EXPECT_EQ(last_code({"POLICY_PAUSED"}), "POLICY_PAUSED");
-}
-
 TEST(HealthTest, QuotasAreNotesAndLostProtectionIsAWarning) {
   pb::Overview overview;
   overview.mutable_status()->add_servers()->set_state("live");
