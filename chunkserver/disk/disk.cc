@@ -65,8 +65,6 @@ Status Disk::MakeDirectories() {
 }
 
 Status Disk::Prepare(const DirectoryIdentity& identity) {
-  identity_ = identity;
-  allows_parts_ = identity.parts;
   TryOpening();
   run_.boot = files_.BootId();
   const bool clean = history_.Open(identity);
@@ -152,30 +150,15 @@ Result<bool> Disk::RemoveReplica(ChunkId chunk, InstanceId instance) {
   return false;
 }
 
-Status Disk::AllowPacks() {
-  const MutexLock lock(identity_mutex_);
+Status Disk::MakePacksDirectory() {
   TRY(MakeDirectory(files_, path() + "/" + kPacksName));
-  identity_.packs = true;
-  return WriteIdentity(files_, path(), identity_);  // also makes the new directory's name durable
+  return files_.SyncDirectory(path());
 }
 
-Status Disk::AllowParts() {
+Status Disk::SetIdentity(const DirectoryIdentity& identity) {
   const MutexLock lock(identity_mutex_);
-  if (allows_parts_) return {};
-  identity_.parts = true;
-  TRY(OfDisk(WriteIdentity(files_, path(), identity_)));
-  TRY(OfDisk(history_.SetIdentity(identity_)));
-  allows_parts_ = true;
-  return {};
-}
-
-Status Disk::SetIdentity(DirectoryIdentity identity) {
-  const MutexLock lock(identity_mutex_);
-  TRY_ASSIGN(identity.packs, files_.Exists(path() + "/" + kPacksName));
-  identity.parts = identity_.parts;
   // Update the copy in DIR/history first, because startup believes that copy if it differs from DIR/identity.
   TRY(history_.SetIdentity(identity));
-  identity_ = identity;
   return WriteIdentity(files_, path(), identity);
 }
 

@@ -101,16 +101,10 @@ class Disk {
   // replicas), and false if it had its own file.
   Result<bool> RemoveReplica(ChunkId chunk, InstanceId instance);
   Packs& packs() { return packs_; }
-  // Creates DIR/packs for the files that small replicas share, and raises the format number in DIR/identity. Durable on
-  // return.
-  Status AllowPacks();
-  // Records in DIR/identity that the directory may hold erasure-coded parts. That raises its format number, which locks
-  // out older releases: they would report the parts as bad. Durable on return.
-  Status AllowParts();
-  bool allows_parts() const { return allows_parts_; }
-  // Durably replaces the directory's identity (its server and cluster). Ignores `identity.packs` and `identity.parts`,
-  // so the directory keeps its on-disk format.
-  Status SetIdentity(DirectoryIdentity identity);
+  // Creates DIR/packs for the files that small replicas share. Durable on return.
+  Status MakePacksDirectory();
+  // Durably replaces the directory's identity (its server and cluster).
+  Status SetIdentity(const DirectoryIdentity& identity);
 
   // Lists the disk's replicas into index(), and corrects the checksums of writes that a kill interrupted. Call once,
   // before any replica is used; it may take long. Returns the replicas whose headers the caller must still read,
@@ -243,9 +237,7 @@ class Disk {
   bool prepared_ = false;
   std::set<History::Name> settled_;
   Mutex sweeping_;
-  Mutex identity_mutex_;  // held while that file is replaced; guards identity_
-  DirectoryIdentity identity_;
-  std::atomic<bool> allows_parts_{false};
+  Mutex identity_mutex_;  // held while DIR/identity is replaced
 
   std::atomic<int64_t> used_{0};
   std::atomic<int64_t> replicas_{0};

@@ -72,9 +72,6 @@ Result<std::vector<ReplicaIndex::Name>> Disk::Scan(const std::string& cluster) {
   }
   history_.Begin(index_, found.count, found.replaced);
   for (const ReplicaIndex::Name& part : found.parts) history_.suspects().Remove(part);
-  // Record that the directory holds erasure-coded parts. Its identity file may not say so, if it was copied from
-  // another directory.
-  if (!found.parts.empty() && !failed()) (void)AllowParts();
   if (intent_) {
     for (const WriteIntent::Content& left : intent_->left_behind()) SettleLastWrite(left);
   }

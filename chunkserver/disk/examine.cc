@@ -53,7 +53,6 @@ Status FindIdentity(Files& files, const std::string& path, Examined* found) {
     found->repair = fmt::format("{}/{} was {}, and is written again from its copy in {}", path, kIdentityName,
                                 read && !*read ? "missing" : "damaged or replaced", kHistoryName);
     found->identity = copy;
-    TRY_ASSIGN(found->identity->packs, files.Exists(path + "/" + kPacksName));
   }
   found->disk = history->disk;
   found->mark = history->mark;

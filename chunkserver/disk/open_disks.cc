@@ -114,10 +114,11 @@ Result<DirectoryIdentity> CommonIdentity(const std::vector<Candidate>& candidate
 
 Status PrepareDisk(Disk& disk, const Candidate& c, const DirectoryIdentity& common) {
   const bool same = c.identity && c.identity->cluster_uuid == common.cluster_uuid;
-  DirectoryIdentity own = same ? *c.identity : common;
-  own.packs = c.identity && c.identity->packs;
-  own.parts = c.identity && c.identity->parts;
-  Status ready = same && c.repair.empty() ? Status() : WriteIdentity(disk.files(), disk.path(), own);
+  const DirectoryIdentity own = same ? *c.identity : common;
+  const bool stored = same && c.repair.empty();
+  Status ready = stored ? Status() : WriteIdentity(disk.files(), disk.path(), own);
+  // Raise the format. A full or read-only disk must still start, and the next start tries again.
+  if (stored && own.outdated) (void)WriteIdentity(disk.files(), disk.path(), own);
   if (ready) ready = disk.Prepare(own);
   if (!ready) {
     return Fail(ready.error().code,

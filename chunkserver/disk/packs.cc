@@ -152,7 +152,7 @@ Status Packs::CheckName(const Name& name) {
 // Creates a new pack file, and makes it the one that receives new replicas. Requires newest_mutex_.
 Status Packs::BeginPack() {
   if (!newest_ || !disk_.files().Exists(directory()).value_or(true)) {
-    TRY(disk_.AllowPacks());
+    TRY(disk_.MakePacksDirectory());
   }
   std::random_device random;
   const uint64_t number = uint64_t{random()} << 32 | random();

@@ -9,9 +9,6 @@ namespace {
 
 // Creates an empty replica file in the disk's temporary directory. Runs on a disk thread.
 Result<std::shared_ptr<ReplicaFile>> MakeTemporary(Disk& disk, const ReplicaHeader& header) {
-  if (header.part) {
-    TRY(disk.AllowParts());
-  }
   std::string path = disk.TemporaryPath(header.chunk, header.instance);
   if (Status gone = disk.files().Unlink(path); !gone && gone.error().code != ErrorCode::kNotFound)
     return Fail(DiskError(gone.error()));

@@ -14,9 +14,8 @@ constexpr int kDirectoryFormat = 3;
 }  // namespace
 
 std::string DirectoryIdentity::Encode() const {
-  const int format = parts ? 3 : packs ? 2 : 1;
-  std::string text = fmt::format("{}\nformat {}\nserver {}\ncluster {}\n", kIdentityTitle, format, server_uuid,
-                                 cluster_uuid.empty() ? "-" : cluster_uuid);
+  std::string text = fmt::format("{}\nformat {}\nserver {}\ncluster {}\n", kIdentityTitle, kDirectoryFormat,
+                                 server_uuid, cluster_uuid.empty() ? "-" : cluster_uuid);
   if (life != 0) text += fmt::format("incarnation {} {:x}\n", incarnation, life);
   return text;
 }
@@ -37,8 +36,7 @@ Result<DirectoryIdentity> DirectoryIdentity::Decode(const std::string& text) {
                             kDirectoryFormat));
   }
   if (!good || format < 1) return Fail(ErrorCode::kCorrupt, "it is not a valid identity file");
-  identity.packs = format >= 2;
-  identity.parts = format >= 3;
+  identity.outdated = format < kDirectoryFormat;
   if (identity.cluster_uuid == "-") identity.cluster_uuid.clear();
   std::string word;
   if (!(in >> word) || word != "incarnation") return identity;

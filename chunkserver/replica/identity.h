@@ -17,8 +17,7 @@ struct DirectoryIdentity {
   std::string cluster_uuid;  // empty: none yet
   uint32_t incarnation = 0;
   uint64_t life = 0;
-  bool packs = false;  // the directory may have packs: format 2, which programs that know none refuse; else 1
-  bool parts = false;  // it may have parts of coded chunks, too: format 3
+  bool outdated = false;  // it was decoded from format 1 or 2. Encode always gives format 3
 
   std::string Encode() const;
   static Result<DirectoryIdentity> Decode(const std::string& text);

@@ -121,9 +121,6 @@ Status ReplicaStore::ReadOneHeader(Disk& disk, const Name& name) {
     if (loaded) sequence = (*loaded)->sequence();
     if (loaded && (*loaded)->header().part) {
       NotePart(disk, name, (*loaded)->header().part);
-      // Record that the directory holds erasure-coded parts. Its identity file may not say so, if it was copied from
-      // another directory.
-      if (!disk.failed()) (void)disk.AllowParts();
     }
     if (loaded && readable && times) disk.index_file().Learn(*times, **loaded);
     in_doubt = loaded && readable && (*loaded)->in_doubt();

@@ -199,9 +199,7 @@ Task<Status> AreaOps::SettleQuota(InodeId directory) {
 Status AreaOps::Change(View& view, const pb::SetAreaRequest& request) {
   const InodeId directory(request.inode());
   TRY(CheckMayManage(view, request.caller(), directory));
-  // If the cluster has never used a trash, ignore "trash off". Storing it would mark the trash feature as used, and
-  // versions without that feature could no longer open the metadata.
-  const bool trash = request.has_trash() && (request.trash() || areas_.uses_trash());
+  const bool trash = request.has_trash();
   const bool schedule = request.schedule().every_ns() != 0 || SumOf(request.retention()) > 0;
   if (!trash && !schedule && !SetsQuota(request) && !request.feed() && !areas_.Find(directory)) return {};
   TRY_ASSIGN(pb::AreaRecord * area, MakeArea(ns_, view, directory));

@@ -96,19 +96,22 @@ TEST_F(PacksTest, OnlyWhatEndsWithinTheLimitIsPacked) {
   EXPECT_TRUE(IsRight(1, kMaxPackedBytes));
 }
 
-TEST_F(PacksTest, TheFormatRisesWithTheFirstPackAndStays) {
+TEST_F(PacksTest, AnEarlierFormatIsRaisedAtTheStartIfTheDiskAllows) {
   auto identity = [&] { return *ReadSmallFile(files(), "/data/identity"); };
-  Make(1, 1, 1 << 20);
-  EXPECT_TRUE(identity().contains("\nformat 1\n"));
-  Make(2, 1);
-  CutPower(0);
-  EXPECT_TRUE(identity().contains("\nformat 2\n"));
-  // Simulate a metaserver restored from a backup. The chunkserver then rewrites its identity file, which must keep the
-  // format number.
-  meta_.reset();
-  meta_ = std::make_unique<test::FakeMeta>("cluster-1", meta_port_.number(), 2, 77);
+  StopMember(0);
+  std::string earlier = identity();
+  earlier.replace(earlier.find("format 3"), 8, "format 1");
+  ASSERT_TRUE(ReplaceFile(files(), "/data", "identity", earlier));
+  files().fails = [](const std::string& call, const std::string& path) {
+    return call == "write" && path.contains("identity") ? ENOSPC : 0;
+  };
   Restart(0);
-  EXPECT_TRUE(identity().contains("\nformat 2\n") && identity().contains("incarnation 2")) << identity();
+  Make(1, 1);
+  EXPECT_EQ(identity(), earlier);
+  StopMember(0);
+  files().fails = nullptr;
+  Restart(0);
+  EXPECT_TRUE(identity().contains("\nformat 3\n")) << identity();
 }
 
 TEST_F(PacksTest, AFullPackIsFollowedByAnotherAndDeletedWhenItIsEmpty) {

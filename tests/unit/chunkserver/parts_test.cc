@@ -24,7 +24,6 @@ class PartTest : public CodedTest {
     version_ = part_.version();
   }
   FakeFiles& files() { return *members_[2].files; }
-  bool HasFormatForParts() { return ReadIdentity(files(), "/data").value().value().parts; }
   void ExpectServesNoOthers() {
     pb::ReadChunkRequest read = ReadRequest(part_, 0, 1);
     for (const auto& [instance, part] : {std::pair(0, 0), {102, 0}, {102, 2}}) {
@@ -173,8 +172,6 @@ class PartCutTest : public CodedTest, public testing::WithParamInterface<const c
   }
   std::string Violation(Image image, const pb::BuildRequest& request) {
     if (!*image.files->Exists(FileOf(request.instance()))) return image.answered ? "the part is gone" : "";
-    const auto identity = ReadIdentity(*image.files, "/data");
-    if (!identity || !*identity || !(*identity)->parts) return "an older program would take the directory";
     KillMember(2);
     members_[2].files = std::move(image.files);
     Restart(2);
@@ -198,7 +195,7 @@ TEST_P(PartCutTest, APartIsWholeOrAbsentOnlyWithAllSyncs) {
   }
   EXPECT_EQ(found.empty(), std::string_view(GetParam()) == "none") << found;
 }
-INSTANTIATE_TEST_SUITE_P(LeftOut, PartCutTest, testing::Values("none", "identity", "copy", "name-of-copy"));
+INSTANTIATE_TEST_SUITE_P(LeftOut, PartCutTest, testing::Values("none", "copy", "name-of-copy"));
 
 }  // namespace
 }  // namespace shoal::test

@@ -100,13 +100,6 @@ int SwitchTrash(AreaCommand& run, bool on, const Arguments& arguments) {
     return run.Fail(on ? "turn on the trash of" : "turn off the trash of", dir, set.error());
   const auto trash = run.fs().GetTrash(dir.path);
   if (!trash) return run.Fail("read the new trash setting of", dir, trash.error());
-  // The cluster has never used trash, so the metaserver did not store "off". Any stored trash setting would prevent
-  // downgrading the cluster to an older release.
-  if (trash->directory.empty()) {
-    return run.Answer(dir, TrashJson(*trash),
-                      "This cluster has no trash yet, so nothing was changed. To exempt " + dir.Shown() +
-                          ", run this again after the first 'shoal trash on'.");
-  }
   const std::string text =
       on ? fmt::format(
                "Trash is on for {}: what is removed from now on stays for {}.\nTo bring it back: shoal undelete PATH",
