@@ -236,11 +236,8 @@ std::string Ago(int64_t ns) {
   return FormatDuration(std::chrono::floor<std::chrono::seconds>(TimeBetween(ns, WallClock()))) + " ago";
 }
 
-// Describes the metadata backup that is stored on chunkservers. Returns "" if that is turned off, or the metaserver is
-// too old to have it.
+// Describes the metadata backup that is stored on chunkservers. Returns "" if that is turned off.
 std::string ClusterBackupText(const pb::ClusterBackupState& backup) {
-  if (backup.mode() == pb::ClusterBackupState::NOT_STARTED)
-    return "chunkservers keep no backup; to start: shoal meta backup --to-cluster";
   if (backup.mode() != pb::ClusterBackupState::ON) return "";
   if (backup.current_ns() == 0)
     return "no backup on chunkservers is known yet" + (backup.failure().empty() ? "" : ": " + backup.failure());

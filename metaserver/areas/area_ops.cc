@@ -13,7 +13,6 @@
 #include "metaserver/events/paths.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/key_root.h"
-#include "metaserver/namespace/parents.h"
 #include "metaserver/namespace/permission.h"
 #include "metaserver/namespace/quota_limits.h"
 #include "metaserver/txn/chunk_hooks.h"
@@ -170,9 +169,6 @@ uint64_t AreaOps::QuotaIdOf(InodeId directory) const {
 Task<Result<TxnId>> AreaOps::Set(CallInfo info, const pb::SetAreaRequest& request, pb::SetAreaResponse&) {
   const InodeId directory(request.inode());
   CO_TRY(CheckSettings(request));
-  if (SetsQuota(request) || request.feed()) {
-    CO_TRY(co_await PrepareQuota());
-  }
   auto change = [&](View& view) { return Change(view, request); };
   CO_TRY_ASSIGN(const TxnId txn, co_await ns_.driver.Execute(change, CommitLevel::kDurable, info.deadline));
   const Author by = AuthorOf(info);
@@ -182,10 +178,6 @@ Task<Result<TxnId>> AreaOps::Set(CallInfo info, const pb::SetAreaRequest& reques
   }
   co_return txn;
 }
-
-// A file counts toward the quotas above the parent that its inode record names, so first fill in the parents that older
-// versions did not record.
-Task<Status> AreaOps::PrepareQuota() { return FindParents(loop_, ns_.driver, ns_.store); }
 
 Task<Status> AreaOps::SettleQuota(InodeId directory) {
   const uint64_t quota = QuotaIdOf(directory);

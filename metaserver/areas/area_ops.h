@@ -37,11 +37,9 @@ class AreaOps {
   // namespace/key_root.h). Runs inside an operation. A new quota's usage is counted later, in the background.
   Status MakeKeyRoot(View& view, InodeId directory);
 
-  // To set a quota limit, call these three in order. PrepareQuota adds the parent directory to file records that older
-  // versions wrote without one. MakeQuota runs inside an operation: it returns the directory's quota, and creates an
-  // unlimited one if there is none. SettleQuota waits until the usage is counted, and clients have returned the shares
-  // of free quota (credit) that they got earlier.
-  Task<Status> PrepareQuota();
+  // To set a quota limit, call these two in order. MakeQuota runs inside an operation: it returns the directory's
+  // quota, and creates an unlimited one if there is none. SettleQuota waits until the usage is counted, and clients
+  // have returned the shares of free quota (credit) that they got earlier.
   Result<pb::QuotaRecord*> MakeQuota(View& view, InodeId directory);
   Task<Status> SettleQuota(InodeId directory);
 

@@ -62,7 +62,6 @@ Task<Result<TxnId>> OwnerOps::Set(CallInfo info, const pb::SetOwnerQuotaRequest&
   CO_TRY(CheckSettings(AsQuotaChange(request.limits())));
   if (request.remove() == (request.limits().has_max_bytes() || request.limits().has_max_files()))
     co_return Fail(ErrorCode::kInvalidArgument, "an owner's limits are either set or removed");
-  CO_TRY(co_await area_ops_.PrepareQuota());
   auto change = [&](View& view) { return Change(view, request, &response); };
   CO_TRY_ASSIGN(const TxnId txn, co_await ns_.driver.Execute(change, CommitLevel::kDurable, info.deadline));
   const Author by = AuthorOf(info);

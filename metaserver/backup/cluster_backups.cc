@@ -39,17 +39,12 @@ ClusterBackups::ClusterBackups(const ChunkContext& context, Metrics& metrics, Da
       sent_bytes_(metrics.counter("shoal_metaserver_cluster_backup_bytes_total",
                                   "Bytes of backups that were sent to chunkservers")),
       next_(Now() + kServersSettle) {
-  if (options_.cluster_backup_every && database.life().cluster_backups()) TurnOn();
-}
-
-void ClusterBackups::Register() { driver_.OnTask(pb::BACK_UP_TO_CLUSTER, this, &ClusterBackups::BackUpNow); }
-
-void ClusterBackups::TurnOn() {
-  current_at_ = Now();
   if (every_ == Duration{}) return;
   marks_.cluster = totals_.chunks == 0 ? 0 : BackupMarks::kAll;
   marks_.cluster_ns = 0;
 }
+
+void ClusterBackups::Register() { driver_.OnTask(pb::BACK_UP_TO_CLUSTER, this, &ClusterBackups::BackUpNow); }
 
 Task<Result<TxnId>> ClusterBackups::BackUpNow(CallInfo info, const pb::BackUpToClusterRequest&,
                                               pb::BackUpToClusterResponse& response) {
@@ -57,15 +52,6 @@ Task<Result<TxnId>> ClusterBackups::BackUpNow(CallInfo info, const pb::BackUpToC
     co_return Fail(ErrorCode::kNotPermitted,
                    "the metaserver has cluster-backup-every = 0: remove that setting, and restart it");
   if (!life_.reconciled) co_return Fail(ErrorCode::kBusy, "the chunkservers are still reporting after a restore");
-  if (!current_at_) {
-    auto record = [](View& view) -> Status {
-      TRY(view.Get<pb::LifeRecord>(LifeKey()));
-      view.Mutable<pb::LifeRecord>(LifeKey())->set_cluster_backups(true);
-      return {};
-    };
-    CO_TRY(co_await driver_.Execute(record, CommitLevel::kDurable));
-    if (!current_at_) TurnOn();
-  }
   for (const uint64_t wanted = rounds_ + running_ + 1; rounds_ < wanted;) {
     if (background_.stopping() || Now() > info.deadline)
       co_return Fail(ErrorCode::kUnavailable, "the backup was not finished");
@@ -87,7 +73,6 @@ uint64_t ClusterBackups::Bytes() const {
 
 void ClusterBackups::Fill(pb::ClusterBackupState* out) const {
   if (every_ == Duration{}) return out->set_mode(pb::ClusterBackupState::OFF);
-  if (!current_at_) return out->set_mode(pb::ClusterBackupState::NOT_STARTED);
   out->set_mode(pb::ClusterBackupState::ON);
   out->set_every_ms(static_cast<uint64_t>(every_ / 1ms));
   for (const ServerId server : holders_) out->add_servers(servers_.NameOf(server.value));
@@ -97,7 +82,7 @@ void ClusterBackups::Fill(pb::ClusterBackupState* out) const {
   out->set_only_here(std::ranges::all_of(holders_, std::bind_front(&ClusterBackups::IsHere, this)));
   out->set_failure(outcome_ ? shortfall_ : outcome_.error().message);
   const bool fails = outcome_ ? !shortfall_.empty() : outcome_.error().code != ErrorCode::kNotEnoughServers;
-  out->set_late(fails && Now() - *current_at_ - kClusterBackupMargin > every_);
+  out->set_late(fails && Now() - current_at_ - kClusterBackupMargin > every_);
 }
 
 std::string ClusterBackups::NewerThanRestored() const {
@@ -179,7 +164,7 @@ ClusterBackups::Servers ClusterBackups::Choose(Servers chosen, const Servers& fa
 // ---- one round of backing up ----
 
 void ClusterBackups::Tick() {
-  if (!current_at_ || running_ || !life_.reconciled || servers_.StartingUp()) return;
+  if (!options_.cluster_backup_every || running_ || !life_.reconciled || servers_.StartingUp()) return;
   const uint64_t changes = servers_.registry().changes();
   // Back up soon after a server is removed, since a restore from an older backup would wait for that server.
   const size_t removed = servers_.registry().removed().size();

@@ -43,7 +43,6 @@ class ClusterBackups : ChunkContext {
 
   Task<Result<TxnId>> BackUpNow(CallInfo info, const pb::BackUpToClusterRequest& request,
                                 pb::BackUpToClusterResponse& response);
-  void TurnOn();
   bool IsHere(ServerId server) const;
   bool NeedsAnother() const;
   bool IsOffEverywhere() const;
@@ -69,8 +68,7 @@ class ClusterBackups : ChunkContext {
   Gauge& current_gauge_;
   Counter& sent_bytes_;
 
-  std::optional<SteadyTime>
-      current_at_;  // time of the last fully successful backup, or of turning backups on; unset before that
+  SteadyTime current_at_ = Now();  // time of the last fully successful backup, or of the start
   std::map<ServerId, Keeper> keepers_;
   PinnedTables::Checksums checksums_;
   // The newest backup: the servers that have it, its list of files, and its last transaction. The list of files is

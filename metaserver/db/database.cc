@@ -195,7 +195,6 @@ Status Database::CreateFileSystem(const MetaServerOptions& options) {
   cluster_.set_default_copies(options.replicas);
   life_.set_incarnation(1);
   life_.set_parents_known(true);
-  life_.set_cluster_backups(true);
   life_.set_clock_ns(now);
   ids_.set_inode(2);
   last_.set_txn(1);

@@ -16,7 +16,6 @@ namespace shoal::meta {
 namespace {
 
 constexpr size_t kBucketsAtOnce = 256;
-constexpr Duration kPause = 5ms;  // between pages, so that requests are served meanwhile
 
 struct Name {
   InodeId directory, file;
@@ -82,9 +81,7 @@ void MoveParent(pb::InodeRecord* file, InodeId from, InodeId to) {
   else if (file->parent() == from.value) file->set_parent(to.value);
 }
 
-Task<Status> FindParents(EventLoop& loop, Driver& driver, Store& store) {
-  CO_TRY_ASSIGN(const auto life, co_await driver.Read<pb::LifeRecord>(LifeKey()));
-  if (life && life->parents_known()) co_return Status();
+Task<Status> FindParents(Driver& driver, Store& store) {
   LogInfo("looking for the directories of files that an earlier version has made");
   Pages pages(store, KeyKind::kDentry, kBucketsAtOnce);
   while (pages.more()) {
@@ -93,7 +90,6 @@ Task<Status> FindParents(EventLoop& loop, Driver& driver, Store& store) {
     auto add = [&](View& view) { return AddMissing(view, names); };
     CO_TRY(co_await driver.Execute(add));
     if (driver.stopping()) co_return Fail(ErrorCode::kCancelled);
-    co_await loop.Sleep(kPause);
   }
   auto end = [](View& view) -> Status {
     TRY(view.Get<pb::LifeRecord>(LifeKey()));

@@ -2,9 +2,9 @@
 // that squashes user ids, it decides whether a user may access the file by inode number (sessions/key_rights.h).
 #pragma once
 
-#include "common/base/event_loop.h"
 #include "common/base/ids.h"
 #include "common/base/result.h"
+#include "common/base/task.h"
 #include "common/proto/record.pb.h"
 
 namespace shoal::meta {
@@ -21,8 +21,8 @@ void AddParent(pb::InodeRecord* file, InodeId directory);
 void RemoveParent(pb::InodeRecord* file, InodeId directory);
 void MoveParent(pb::InodeRecord* file, InodeId from, InodeId to);
 
-// Fills in the parent directory of files with one name that older versions of Shoal created without it. Does nothing if
-// it has ever run to completion (LifeRecord.parents_known).
-Task<Status> FindParents(EventLoop& loop, Driver& driver, Store& store);
+// Fills in the parent directory of files with one name that older versions of Shoal created without it. At its end it
+// sets LifeRecord.parents_known; until then HandIn runs it at each start.
+Task<Status> FindParents(Driver& driver, Store& store);
 
 }  // namespace shoal::meta

@@ -20,8 +20,6 @@
 #include "metaserver/events/journal.h"
 #include "metaserver/events/paths.h"
 #include "metaserver/namespace/key_root.h"
-#include "metaserver/namespace/parents.h"
-#include "metaserver/sessions/hand_in.h"
 #include "metaserver/sessions/key_loans.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/primacy.h"
@@ -78,8 +76,7 @@ std::string WhyNone(const auto& keys, const std::string& name) {
 
 }  // namespace
 
-ClientKeys::ClientKeys(const CoreContext& context, Sessions& sessions, HandIn& hand_in)
-    : CoreContext(context), sessions_(sessions), hand_in_(hand_in) {}
+ClientKeys::ClientKeys(const CoreContext& context, Sessions& sessions) : CoreContext(context), sessions_(sessions) {}
 
 void ClientKeys::Register() {
   driver_.OnTask(pb::ADD_CLIENT_KEY, this, &ClientKeys::Add);
@@ -97,23 +94,8 @@ Task<Status> ClientKeys::Start() {
     return {};
   };
   CO_TRY(co_await ScanAll(store_, KeyKind::kClientKey, load));
-  for (const auto& [serial, entry] : keys_) FindParentsFor(entry.record.rights());
   Tick();
   co_return Status();
-}
-
-// If the key maps requests to another user, starts recording the parent directories of old files. Those are needed to
-// stop that user from reaching, by inode number, files in directories that they may not enter.
-void ClientKeys::FindParentsFor(const pb::ClientRights& rights) {
-  if (!(rights.squash() || rights.root_squash()) || std::exchange(finding_parents_, true)) return;
-  driver_.Spawn(TryFindParents());
-}
-
-Task<void> ClientKeys::TryFindParents() {
-  co_await hand_in_.WaitUntilOver();
-  Status found = co_await FindParents(env_.loop, driver_, store_);
-  if (!found && found.error().code != ErrorCode::kCancelled)
-    LogWarning("not all old files know their directories yet; the next start goes on: {}", ToString(found.error()));
 }
 
 // ---- which keys are valid ----
@@ -285,9 +267,6 @@ Result<pb::ClientKeyRecord> ClientKeys::RecordFor(const pb::AddClientKeyRequest&
 
 Task<Result<TxnId>> ClientKeys::Add(CallInfo info, const pb::AddClientKeyRequest& request,
                                     pb::AddClientKeyResponse& response) {
-  if (request.rights().root()) {  // confining a key to a root needs each file's parent directory recorded
-    CO_TRY(co_await FindParents(env_.loop, driver_, store_));
-  }
   auto run = [&](View& view) -> Status {
     TRY_ASSIGN(pb::ClientKeyRecord record, RecordFor(request));
     if (const InodeId root(record.rights().root()); root && request.renew()) {
@@ -302,7 +281,6 @@ Task<Result<TxnId>> ClientKeys::Add(CallInfo info, const pb::AddClientKeyRequest
     return {};
   };
   CO_TRY_ASSIGN(const TxnId txn, co_await driver_.Execute(run, CommitLevel::kDurable));
-  FindParentsFor(response.rights());
   journal_.Note({.kind = EventKind::kKeyChanged,
                  .text = fmt::format("client key '{}' ({}) was {}", response.rights().name(),
                                      SerialText(response.rights().serial()), request.renew() ? "made anew" : "made"),
@@ -339,7 +317,6 @@ Task<Result<TxnId>> ClientKeys::Revoke(CallInfo info, const pb::RevokeClientKeyR
 Task<Result<TxnId>> ClientKeys::Lend(CallInfo info, const pb::LendKeyRequest& request, pb::LendKeyResponse& response) {
   CO_TRY_ASSIGN(const pb::ClientRights rights,
                 RightsOfLoan(info.connection ? info.connection->rights() : nullptr, request));
-  FindParentsFor(rights);
   ClusterKey key = MakeClientKey(*env_.rpc.current_key(), rights);
   key.about.clear();
   response.set_key(key.ToText());

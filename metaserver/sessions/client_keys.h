@@ -17,7 +17,6 @@
 
 namespace shoal::meta {
 
-class HandIn;
 class Sessions;
 
 // Keeps a ClientKeyRecord for every client key, until a while after the key is revoked or expires by this machine's
@@ -25,7 +24,7 @@ class Sessions;
 // ended keys with their next heartbeat. Owner: Core. Namespace thread.
 class ClientKeys final : public Component, CoreContext {
  public:
-  ClientKeys(const CoreContext& context, Sessions& sessions, HandIn& hand_in);
+  ClientKeys(const CoreContext& context, Sessions& sessions);
   // Registers ADD_CLIENT_KEY, LIST_KEYS, REVOKE_CLIENT_KEY, LEND_KEY.
   void Register() override;
   Task<Status> Start() override;  // loads the key records
@@ -84,18 +83,14 @@ class ClientKeys final : public Component, CoreContext {
   Task<void> Forget(std::vector<uint32_t> serials);
   Task<void> SaveSeen(std::vector<uint32_t> serials);
   void Tick();
-  void FindParentsFor(const pb::ClientRights& rights);
-  Task<void> TryFindParents();
   uint32_t epoch() const;
   const std::vector<ClusterKey::Secret>& secrets();
   const std::string& ProofOf(const std::string& address);
 
   Sessions& sessions_;
-  HandIn& hand_in_;
   std::map<uint32_t, Entry> keys_;  // by serial number
   std::map<uint32_t, Server> servers_;
   std::function<Status(View&, InodeId)> make_root_;
-  bool finding_parents_ = false;
   std::shared_ptr<const ClusterKey> key_;    // the cluster key from which secrets_ were derived
   std::vector<ClusterKey::Secret> secrets_;  // for signing capabilities
   uint32_t places_epoch_ = 0;                // the signing period for which the entries of places_ are valid

@@ -10,6 +10,7 @@
 #include "common/rpc/methods.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/namespace/parents.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/slices.h"
 #include "metaserver/txn/applier.h"
@@ -217,9 +218,10 @@ void HandIn::Check() {
     LogWarning("{} clients have not reconnected yet; changes that they repeat later are still accepted",
                waiting_.size());
   }
-  if (entries_.empty() && waiting_.empty() && !gave_up_) return Over();
+  const bool all_done = entries_.empty() && waiting_.empty() && !gave_up_;
+  if (all_done && file_system_.life.parents_known) return Over();
   phase_ = Phase::kExecuting;
-  driver_.Spawn(ExecuteAll());
+  driver_.Spawn(all_done ? Finish() : ExecuteAll());
 }
 
 // Stores the range of transaction numbers that may have been lost, for clients that reconnect only after the next
@@ -263,6 +265,17 @@ Task<void> HandIn::ExecuteAll() {
   }
   // Give up on absent clients only after the replay, whose answers must come out as they did the first time.
   if (phase_ == Phase::kExecuting) co_await sessions_.GiveUpAbsent();
+  co_await Finish();
+}
+
+// Completes what early releases have stored, and then lets requests in. Quotas and client keys rely on each file's
+// directory being recorded. That is done after the replay, which must find the state that the requests first met.
+Task<void> HandIn::Finish() {
+  if (phase_ == Phase::kExecuting && !file_system_.life.parents_known) {
+    const Status found = co_await FindParents(driver_, store_);
+    if (!found && found.error().code != ErrorCode::kCancelled)
+      LogWarning("not all old files know their directories yet; the next start goes on: {}", ToString(found.error()));
+  }
   if (phase_ == Phase::kExecuting) Over();
 }
 

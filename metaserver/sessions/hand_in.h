@@ -95,6 +95,7 @@ class HandIn final : public Component, CoreContext {
   Task<void> RecordGap();
   Task<void> ExecuteAll();
   Task<TxnId> ExecuteOne(SessionId session, const pb::HandedIn* done, SteadyTime until);
+  Task<void> Finish();
   void Over();
   Task<void> ReleaseHeld();
 

@@ -37,6 +37,7 @@ struct Life {
   // reconnect in time are listed.
   std::vector<pb::LifeRecord::Gap> gaps{};
   ExpiryClock clock{};
+  bool parents_known = true;  // as of the start; see FindParents
 };
 
 // Returns whether `id` (of a chunk, replica or session, say) was issued before the last restore of the metadata from a

@@ -65,7 +65,7 @@ TEST(Parents, AreRightWhateverHappensToNames) {
   EXPECT_EQ(checked->problems, 0u) << checked->findings[0].where() << ": " << checked->findings[0].what();
 }
 
-TEST(Parents, OfOldFilesAreFound) {
+TEST(Parents, OfOldFilesAreFoundBeforeRequestsAreServed) {
   Harness h;
   h.Start();
   Names root(h);
@@ -85,9 +85,8 @@ TEST(Parents, OfOldFilesAreFound) {
     view.Mutable<pb::LifeRecord>(LifeKey())->clear_parents_known();
     return {};
   }));
-  h.DropCache();
-  Status found = RunOn(h.loop(), FindParents(h.loop(), h.parts().driver, h.parts().store));
-  ASSERT_TRUE(found) << ToString(found.error());
+  h.Restart();
+  RunOn(h.loop(), h.parts().hand_in.WaitUntilOver());
   for (uint64_t file : files) EXPECT_EQ(RecordOf(h, file).parent(), file == twice ? 0 : directory);
   ASSERT_TRUE(h.Execute([](View& view) -> Status {
     TRY_ASSIGN(const pb::LifeRecord* life, view.Get<pb::LifeRecord>(LifeKey()));
