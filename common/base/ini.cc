@@ -97,9 +97,7 @@ Result<std::vector<IniEntry>> ReadIni(const std::string& path) {
 }
 
 std::string FileNamedIn(const std::string& config, const std::string& name) {
-  const std::string beside = config.substr(0, config.rfind('/') + 1) + name;
-  if (name.empty() || name.starts_with('/')) return name;
-  return access(beside.c_str(), F_OK) != 0 && access(name.c_str(), F_OK) == 0 ? name : beside;
+  return name.empty() || name.starts_with('/') ? name : config.substr(0, config.rfind('/') + 1) + name;
 }
 
 std::vector<std::string> SplitList(std::string_view text) {

@@ -29,8 +29,7 @@ Result<std::vector<IniEntry>> ReadIni(const std::string& path);
 Result<std::vector<IniEntry>> ParseIni(const std::string& text, const std::string& path);
 
 // Returns the path of the file `name`, which the configuration file `config` mentions. A relative name is taken
-// relative to the directory of `config`. For compatibility, it is relative to the working directory if only that has
-// the file.
+// relative to the directory of `config`.
 std::string FileNamedIn(const std::string& config, const std::string& name);
 
 // Splits a comma-separated list, trims white space from the items, and omits empty ones.

@@ -88,9 +88,9 @@ bool ApplyFlag(std::string_view name, MountOptions& options) {
 Status ApplyValue(std::string_view option, std::string_view name, std::string_view value, MountOptions& options) {
   if (value.empty()) return BadOption(option, "has no value");
   if (name == "timeout") {
-    auto duration = ParseMountDuration(value);
+    auto duration = ParseDuration(value);
     if (!duration) return BadOption(option, "needs a duration, such as 30s or 5m");
-    options.timeout = *duration;
+    options.timeout = std::min<Duration>(*duration, std::chrono::years(100));  // deadlines must not overflow
   } else if (name == "attr_timeout") {
     TRY_ASSIGN(options.attr_timeout_seconds, ParseSeconds(option, value));
   } else if (name == "entry_timeout") {
@@ -165,17 +165,6 @@ std::string SourceText(const MountOptions& options) {
   if (!options.fsname.empty()) return options.fsname;
   const std::string text = AddressList(options, ",");
   return options.subdir.empty() ? text : text + ":" + options.subdir;
-}
-
-Result<Duration> ParseMountDuration(std::string_view text) {
-  uint64_t number = 0;
-  auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  std::string_view unit(end, text.data() + text.size() - end);
-  uint64_t scale = unit.empty() || unit == "s" ? 1 : unit == "m" ? 60 : unit == "h" ? 3600 : unit == "d" ? 86400 : 0;
-  if (error != std::errc() || scale == 0 || number > 86400 * 365) {
-    return Fail(ErrorCode::kInvalidArgument, "'" + std::string(text) + "' is not a duration: write 30s, 5m, 2h or 1d");
-  }
-  return std::chrono::seconds(number * scale);
 }
 
 Result<MountSource> ParseMountSource(std::string_view text) {

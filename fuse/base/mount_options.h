@@ -85,9 +85,6 @@ std::vector<std::string_view> MountWords(std::string_view text);
 // _netdev, x-*...) are passed over; an unknown one is kInvalidArgument, naming the nearest known option.
 Status ParseMountOptions(std::string_view text, MountOptions& options);
 
-// "30", "30s", "5m", "2h", "1d".
-Result<Duration> ParseMountDuration(std::string_view text);
-
 // Where a daemon logs when it was told nothing: /var/log/shoal for root, else the user's state directory; named after
 // the mount point.
 std::string DefaultMountLog(const std::string& mountpoint, bool root);

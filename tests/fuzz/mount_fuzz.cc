@@ -26,7 +26,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       CHECK(seconds >= 0 && seconds <= 1e9);
     }
   }
-  if (auto duration = ParseMountDuration(text)) CHECK(*duration >= Duration(0));
   (void)DefaultMountLog(std::string(text), true);
 
   size_t lines = static_cast<size_t>(std::ranges::count(text, '\n')) + 1;

@@ -145,7 +145,7 @@ Result<Date> ParseDate(const std::string& text, const Tokens& words) {
 
 // Parses "18:00", "6 pm", "6:30 pm" or "18:00:00.000". Returns seconds since midnight, or nullopt if it is not a time
 // of day.
-std::optional<int> ParseTimeOfDay(Tokens words, int last_second) {
+std::optional<int> ParseTimeOfDay(Tokens words) {
   const std::string half = words.back().text;
   const bool twelve = half == "am" || half == "pm";
   if (twelve) words.pop_back();
@@ -159,7 +159,7 @@ std::optional<int> ParseTimeOfDay(Tokens words, int last_second) {
   auto [hour, minute, second, rest] = parts;
   if (twelve && (hour < 1 || hour > 12)) return std::nullopt;
   if (twelve) hour = hour % 12 + (half == "pm" ? 12 : 0);
-  if (hour < 0 || hour > 23 || minute < 0 || minute > 59 || second < 0 || second > last_second) return std::nullopt;
+  if (hour < 0 || hour > 23 || minute < 0 || minute > 59 || second < 0 || second > 59) return std::nullopt;
   return (hour * 60 + minute) * 60 + second;
 }
 
@@ -198,8 +198,7 @@ Result<int64_t> ParseDateAndTime(const std::string& text, TimeUse use, int64_t n
     --at.tm_mday;
   } else {
     TRY_ASSIGN(const Date date, ParseDate(text, words));
-    const bool rolls_over = use == TimeUse::kEvents && Date{date.year, 1, date.day}.ok();
-    if (!Date{date.year, date.month, rolls_over ? 1 : date.day}.ok()) return NoDate(text);
+    if (!date.ok()) return NoDate(text);
     at.tm_year = date.year - 1900;
     at.tm_mon = date.month - 1;
     at.tm_mday = date.day;
@@ -210,8 +209,7 @@ Result<int64_t> ParseDateAndTime(const std::string& text, TimeUse use, int64_t n
   if (used >= words.size()) {
     if (use == TimeUse::kExpiry) ++at.tm_mday;
   } else {
-    const auto seconds =
-        ParseTimeOfDay({words.begin() + static_cast<ptrdiff_t>(used), words.end()}, use == TimeUse::kEvents ? 61 : 59);
+    const auto seconds = ParseTimeOfDay({words.begin() + static_cast<ptrdiff_t>(used), words.end()});
     if (!seconds) return NoDate(text);
     at.tm_hour = *seconds / 3600;
     at.tm_min = *seconds / 60 % 60;
@@ -284,12 +282,6 @@ Result<int64_t> ParseExpiry(const std::string& text, int64_t now_ns) {
   return *until * kSecond;
 }
 
-// Removes the fraction of a second: "14:30:05.25Z" becomes "14:30:05Z".
-std::string WithoutFraction(std::string text) {
-  const size_t point = text.find('.', text.find(':'));
-  return point == text.npos ? text : text.erase(point, text.find_first_not_of(kDigits, point + 1) - point);
-}
-
 }  // namespace
 
 Result<int64_t> ParseTime(const std::string& text, TimeUse use, int64_t now_ns) {
@@ -305,9 +297,9 @@ Result<int64_t> ParseTime(const std::string& text, TimeUse use, int64_t now_ns) 
     return now_ns - ago->count();
   }
   if (span.starts_with('-') || span.starts_with('+')) return Mistyped(text, "has a sign: write 2h or '2 hours ago'");
-  const Result<int64_t> seconds = ParseTimeOnCalendar(events ? WithoutFraction(text) : text, use, now_ns);
+  const Result<int64_t> seconds = ParseTimeOnCalendar(text, use, now_ns);
   if (!seconds) return Mistyped(text, "is not a time: write '2 hours ago', yesterday, 14:30 or '2026-12-27 14:30'");
-  if (events) return std::clamp(*seconds, INT64_MIN / kSecond, INT64_MAX / kSecond) * kSecond;
+  if (events) return std::clamp(*seconds, INT64_MIN / kSecond, INT64_MAX / kSecond - 1) * kSecond + FractionOf(text);
   if (*seconds < 0 || *seconds >= INT64_MAX / kSecond) return out_of_range;
   return *seconds * kSecond + FractionOf(text);
 }

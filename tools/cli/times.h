@@ -13,8 +13,7 @@ enum class TimeUse {
   // A past time, as for undelete and undo: "2h" is two hours ago, a date means the start of that day, "friday" is last
   // Friday, and "14:30" is today.
   kPast,
-  // For `shoal events`: like kPast, except that "90" is 90 seconds ago, fractions of a second are dropped, "2026-11-31"
-  // is 1 December, and no time is rejected as out of range.
+  // For `shoal events`: like kPast, except that "90" is 90 seconds ago, and no time is rejected as out of range.
   kEvents,
   // The expiry time of a client key: "2h" is two hours ahead, a date means the end of that day, and months and years
   // follow the calendar. The time must lie in the future. "3m", "friday" and "14:30" are refused as ambiguous.

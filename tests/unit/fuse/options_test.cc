@@ -141,11 +141,15 @@ TEST(MountValues, AreAskedForAndFitTheKernel) {
 }
 
 TEST(MountDuration, Units) {
-  EXPECT_EQ(ParseMountDuration("30"), Duration(30s));
-  EXPECT_EQ(ParseMountDuration("30s"), Duration(30s));
-  EXPECT_EQ(ParseMountDuration("2h"), Duration(7200s));
-  EXPECT_EQ(ParseMountDuration("1d"), Duration(86400s));
-  for (const char* text : {"", "s", "-1", "1.5s", "3w", "99999999999d"}) EXPECT_FALSE(ParseMountDuration(text)) << text;
+  auto timeout = [](const std::string& text) {
+    MountOptions options;
+    return ParseMountOptions("timeout=" + text, options) ? std::optional(options.timeout) : std::nullopt;
+  };
+  EXPECT_EQ(timeout("30"), Duration(30s));
+  EXPECT_EQ(timeout("30s"), Duration(30s));
+  EXPECT_EQ(timeout("2h"), Duration(7200s));
+  EXPECT_EQ(timeout("1d"), Duration(86400s));
+  for (const char* text : {"", "s", "-1", "99999999999d"}) EXPECT_FALSE(timeout(text)) << text;
 }
 
 TEST(MountWords, WhatTheKernelIsTold) {
