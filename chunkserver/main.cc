@@ -45,8 +45,7 @@ void Declare(Options& options, Settings& settings) {
                "Bytes that Shoal may use in each data directory (default: the size of its file system)");
   options.Size("reserved", &settings.server.reserved_bytes, "Bytes to leave free on each file system");
   options.Size("pack-up-to", &settings.server.pack_bytes,
-               "New replicas of up to this size, at most 64 KiB, share files on the disk (0: each has its own, and "
-               "earlier versions can still use the data directories)");
+               "New replicas of up to this size, at most 64 KiB, share files on the disk (0: each has its own)");
   options.Flag("buffered-io", &settings.buffered_io,
                "Pass all data through the page cache (default: large reads and writes bypass it on fast disks, "
                "unless btrfs compresses them)");

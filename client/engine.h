@@ -143,7 +143,7 @@ class Engine {
   // Instead of Start: goes on with the session of an engine that is dead, frozen or abandoned. Its unanswered
   // operations were done when this returns, or never will be. If that is too late, the handles of files that have
   // changed or lost a lock fail with kIo. After an error the engine is stopped, and another may try, unless it is
-  // kNotSupported: the journal is incomplete, or the metaserver too old to go on after a crash.
+  // kNotSupported: the journal is incomplete.
   Task<Result<Inheritance>> Succeed();
   // After Succeed, before any operation. Until now the Caches are left alone, and other clients may be waiting.
   void Proceed();

@@ -12,7 +12,7 @@ inline bool IsPeriod(std::chrono::seconds period) { return period > 0s && period
 inline std::chrono::seconds WholeSeconds(int64_t ns) { return std::chrono::ceil<std::chrono::seconds>(Duration(ns)); }
 
 // Applies the settings in `request` to the directory at `path`. Call it on the loop. Errors: those of
-// WalkToLiveDirectory and the metaserver's; kNotSupported if the metaserver is too old for a requested change feed.
+// WalkToLiveDirectory and the metaserver's.
 Task<Status> SetAreaAt(Shared& shared, std::string path, pb::SetAreaRequest request);
 
 }  // namespace shoal::api_internal

@@ -24,10 +24,7 @@ InodeId ChangedInode(const pb::HandedIn& done) {
     case pb::OPEN: return NamedInode<pb::OpenRequest>(done);
     case pb::SET_XATTR: return NamedInode<pb::SetXattrRequest>(done);
     case pb::REMOVE_XATTR: return NamedInode<pb::RemoveXattrRequest>(done);
-    case pb::SET_ATTR: {
-      pb::SetAttrRequest request;
-      return InodeId(request.ParseFromString(done.request()) && !request.lazy_atime() ? request.inode() : 0);
-    }
+    case pb::SET_ATTR: return NamedInode<pb::SetAttrRequest>(done);
     case pb::CREATE: {
       pb::OpenResponse response;
       return InodeId(response.ParseFromString(done.response()) ? response.attr().inode() : 0);

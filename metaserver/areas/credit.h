@@ -21,7 +21,7 @@ class HandIn;
 //
 // The ledger knows only an upper bound on a client's credit. For a whole quota, the bound falls as the client's changes
 // arrive; for all accounts, it is zero after a recall. Kept in memory only. Owner: AreaService; runs on the namespace
-// thread. A refusal is kQuota, or kNoSpace for a client that is too old to know quotas.
+// thread. A refusal is kQuota.
 class CreditLedger {
  public:
   CreditLedger(Background& background, Driver& driver, Sessions& sessions, ClientCalls& clients, const AreaTable& areas,

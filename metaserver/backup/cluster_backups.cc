@@ -215,8 +215,7 @@ Task<void> ClusterBackups::Survey(ServerId server, uint64_t start_id) {
 
 Task<Status> ClusterBackups::BackUp(Servers* failed) {
   const Servers chosen = Choose({}, {});
-  if (chosen.empty())
-    co_return Fail(ErrorCode::kNotEnoughServers, "no chunkserver of a version that keeps backups is in service");
+  if (chosen.empty()) co_return Fail(ErrorCode::kNotEnoughServers, "no chunkserver is in service");
   const SteadyTime begun = Now();
   const int64_t time_ns = marks_.cluster_begun_ns = WallClock();
   const TxnId txn = commit_.submitted();

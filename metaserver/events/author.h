@@ -12,7 +12,7 @@ namespace shoal::meta {
 struct Author {
   std::string key;   // the name of the client key; empty for the cluster key
   std::string host;  // empty if no client requested the change
-  std::string user;  // empty if the client is too old to send it
+  std::string user;
 
   // Returns a description such as "ann on desk (10.0.0.7), with the key 'laptop'".
   std::string Text() const;

@@ -84,16 +84,7 @@ Status CheckMayHaveRead(const Namespace& ns, View& view, InodeId id, const pb::I
   return ns.sessions.CheckOpened(view.caller(), id, inode, kRead);
 }
 
-// An implicit change of atime by reading: no permission, no ctime.
-Status LazyAtime(const Namespace& ns, View& view, InodeId id, const Request& request, const pb::InodeRecord& inode,
-                 pb::AttrResponse& response) {
-  TRY(CheckMayHaveRead(ns, view, id, inode));
-  if (IsNearlyRight(inode, request.atime_ns())) view.LeaveCaches();
-  if (request.atime_ns() > inode.atime_ns()) view.MutableInode(id)->set_atime_ns(request.atime_ns());
-  TRY_ASSIGN(const pb::InodeRecord* now, view.GetInode(id));
-  return FillAttrAndXattrs(view, view.caller(), id, *now, response.mutable_attr());
-}
-
+// Implicit changes of atime by reading: no permission, no ctime.
 Status LazyAtimes(const Namespace& ns, View& view, const Request& request, pb::AttrResponse& response) {
   constexpr int kMostAtimes = 1024;
   if (request.atimes_size() > kMostAtimes) return Fail(ErrorCode::kInvalidArgument, "too many access times");
@@ -153,7 +144,6 @@ Status SetAttr(const Namespace& ns, View& view, const Request& request, pb::Attr
   const InodeId id(request.inode());
   const pb::Caller& caller = view.caller();
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
-  if (request.lazy_atime()) return LazyAtime(ns, view, id, request, *inode, response);
   TRY(CheckUnchanged(view, *inode, request.change()));
   TRY(CheckFlags(view, id, *inode, FS_IMMUTABLE_FL | (OnlySetsNow(request) ? 0 : FS_APPEND_FL)));
   TRY(CheckOwnership(caller, request, *inode));

@@ -84,7 +84,6 @@ class Recovery : ChunkContext {
   // - kBusy: the chunk may be being written, is being recovered, or has changed since the caller read it.
   // - kCancelled: Recover was called for the chunk.
   // - kNoData: it has less than kMinCodedBytes of data, although its record did not say so.
-  // - kNotSupported: a replica is on a server that is too old.
   // - kUnavailable, kCorrupt: it needs a repair first.
   // - kNoSpace: there is no room for the new form.
   // - kNotReady: another try may succeed.

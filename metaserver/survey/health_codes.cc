@@ -100,7 +100,7 @@ constexpr HealthCode kCodes[] = {
      "The metaservers' clocks are far apart. After a take-over, files would get wrong times, and client keys could expire early.",
      "on the machine whose clock is wrong: timedatectl set-ntp true"},
     {"METASERVER_AWAY", pb::WARNING,
-     "A standby metaserver is down, can't be reached at its address, or is of a version that is too far from the primary's.",
+     "A standby metaserver is down, can't be reached at its address, or has another wire version than the primary.",
      "start it again; if it is gone for good, let another one join in its place"},
     {"METASERVER_FLAPPING", pb::WARNING,
      "A metaserver has crashed or fallen out of sync five times, at most two minutes apart. Requests may wait each time. The warning ends after twice the longest of those intervals.",

@@ -14,7 +14,7 @@ namespace shoal::meta {
 class Leases;
 
 // The fact that a client may be overwriting a file is stored as a KeyKind::kFeedWriter record. That kind is borrowed
-// from change feeds, so that older metaservers can read it. To tell the two uses apart, the key has this number, which
+// from change feeds. To tell the two uses apart, the key has this number, which
 // matches no real user, in place of the user id.
 inline constexpr uint64_t kOverwriterNumber = (uint64_t{1} << 32) | kUnknownUser;
 

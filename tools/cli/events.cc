@@ -125,9 +125,8 @@ int RunEvents(const Arguments& arguments) {
   }
   request.set_since_ns(*from);
   request.set_until_ns(*to);
-  const bool filtered = request.at_least() != pb::DETAIL || *to != 0;  // by this program, if need be
   const size_t most = since.empty() ? kLastEvents : SIZE_MAX;
-  if (since.empty() && !filtered) request.set_max(kLastEvents);
+  if (since.empty()) request.set_max(kLastEvents);
   request.set_oldest(!since.empty());
   if (follow) return Follow(command, request);
   auto response = AskEvents(command.metaserver(), request);

@@ -251,7 +251,7 @@ class SHOAL_API FileSystem {
 
   // Trash, quotas, clones and snapshots. Changing a directory's settings or snapshots needs the cluster's key or one
   // that manages, and is for its owner or the superuser (EACCES, EPERM). Such a change survives a power cut when the
-  // call returns. EOPNOTSUPP: a server is too old.
+  // call returns.
 
   // Whether names that are removed below a directory are kept, and how long; not given: as before, at first seven days.
   // What is in the trash stays until it expires, also when the trash is turned off.

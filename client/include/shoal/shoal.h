@@ -323,7 +323,7 @@ int shoal_closedir(shoal_dir* dir);
 /*
  * Changing a directory's settings or snapshots requires the cluster's key or a key with management rights, and the
  * caller must be the directory's owner or the superuser (else EACCES or EPERM). Such a change survives a power cut once
- * the call returns. EOPNOTSUPP means that a server is too old for the call.
+ * the call returns.
  *
  * In this section, the program allocates the structs that have a `reserved` field, and must zero that field in those
  * that it passes in. Only the library allocates the other structs, and later versions may add fields at their ends.

@@ -138,12 +138,14 @@ TEST_F(Standbys, OperatorsAreToldWhoLeadsAndWhatAFailureWouldMean) {
   EXPECT_TRUE(Says(Shoal({"health"}), 1, "shoal-etcd is not running"));
 }
 
-// A client that is too old to know about standbys may miss a failover and keep answering from its cache. So the new
-// primary must allow no changes until that client has stopped trusting its cache.
+// A client whose session is from before standbys were enabled may miss a failover and keep answering from its cache. So
+// the new primary must allow no changes until that client has stopped trusting its cache.
 TEST_F(Standbys, ATakeOverWaitsForTheCachesOfAClientThatKnowsNoStandbys) {
   ASSERT_NO_FATAL_FAILURE(Start());
-  AddSetting("session-timeout = 12s");  // a client then trusts its cache for 10 s (5/6 of the timeout)
+  AddSetting("session-timeout = 24s");  // a client then trusts its cache for 20 s (5/6 of the timeout)
   const std::string primary = PrimaryOf(*cluster_);
+  const std::vector<std::string> standbys = StandbysOf(*cluster_);
+  ASSERT_TRUE(Says(Shoal({"meta", "standby", "disable"}), 0, "is the only metaserver now"));
   EventLoop loop("old client");
   loop.Start();
   RpcContext context;
@@ -158,7 +160,13 @@ TEST_F(Standbys, ATakeOverWaitsForTheCachesOfAClientThatKnowsNoStandbys) {
     return connection &&
            RunOn(loop, CallTyped<pb::OpenSessionResponse>(*connection, pb::OPEN_SESSION, request, {}, 10s));
   };
-  EXPECT_TRUE(open());
+  EXPECT_TRUE(Eventually(open));
+  ASSERT_EQ(Shoal({"meta", "standby", "enable"}).exit, 0);
+  for (const std::string& name : standbys) {
+    ASSERT_TRUE(Eventually([&] { return cluster_->Pid(name) <= 0; }));
+    ASSERT_EQ(StartMetaserver(*cluster_, name, true).exit, 0);
+  }
+  cluster_->StartMissing();
   cluster_->Kill(primary);
   RunOn(loop, channel->Stop());
   loop.Sync([&] { channel.reset(); });

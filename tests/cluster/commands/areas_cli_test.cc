@@ -51,8 +51,7 @@ class AreasCli : public testing::Test {
 
 TEST_F(AreasCli, TrashKeepsATreeAsOneLine) {
   Says("shoal trash list .", "Trash is off");
-  std::string with_trash = Json("mkdir cache; shoal trash off cache")["directory"];
-  if (with_trash.empty()) Says("shoal trash off cache", "again after");
+  EXPECT_NE(Json("mkdir cache; shoal trash off cache")["directory"], "") << "stored before any trash was on";
   Says("touch lost; rm lost; shoal undelete lost", "shoal trash on", 1);
   Says("shoal trash on . --keep '2 weeks'", "14d");
   Ok("mkdir -p tree/sub; echo one > tree/a; echo three > tree/sub/b; cp -a tree $OUT; rm -r tree");

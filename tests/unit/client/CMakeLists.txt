@@ -13,7 +13,8 @@ shoal_test(client_own_changes_test SOURCES dead_writers_test.cc own_changes_test
 shoal_test(client_lost_changes_test SOURCES lost_changes_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver
   TIMEOUT 300)
 shoal_test(client_appends_test SOURCES appends_test.cc LIBS shoal_client)
-shoal_test(client_cluster_test SOURCES cluster_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver TIMEOUT 240)
+shoal_test(client_cluster_test SOURCES cluster_test.cc wire_version_test.cc
+  LIBS shoal_client shoal_metaserver shoal_chunkserver TIMEOUT 240)
 shoal_test(client_early_test SOURCES early_test.cc early_commit_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_xattrs_test SOURCES xattrs_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_far_test SOURCES far_test.cc listed_files_test.cc small_files_test.cc

@@ -200,9 +200,8 @@ TEST_F(HandInTest, AFailureOutlivesRestartsUntilItsClientHasHeardOfIt) {
 TEST_F(HandInTest, ADeadReadersTimeOfAccessIsNotMissed) {
   As(StartWithTwo());
   pb::SetAttrRequest read;
-  read.set_inode(kRoot);
-  read.set_lazy_atime(true);
-  read.set_atime_ns(fs.Stat(kRoot)->atime_ns() + 5);
+  read.add_atimes()->set_inode(kRoot);
+  read.mutable_atimes(0)->set_atime_ns(fs.Stat(kRoot)->atime_ns() + 5);
   ASSERT_TRUE(fs.SetAttr(read));
   As(first);
   ASSERT_TRUE(fs.Chmod(kRoot, 0700));

@@ -127,16 +127,16 @@ TEST_F(PermissionTest, Times) {
 TEST_F(PermissionTest, LazyAtimeOnlyGoesForward) {
   auto before = root.Stat(file);
   pb::SetAttrRequest request;
-  request.set_inode(file);
-  request.set_lazy_atime(true);
-  request.set_atime_ns(before->atime_ns() + 5);
-  auto after = bob.SetAttr(request);
-  ASSERT_TRUE(after);
+  request.add_atimes()->set_inode(file);
+  request.mutable_atimes(0)->set_atime_ns(before->atime_ns() + 5);
+  ASSERT_TRUE(bob.SetAttr(request));
+  auto after = root.Stat(file);
   EXPECT_EQ(after->atime_ns(), before->atime_ns() + 5);
   EXPECT_EQ(after->ctime_ns(), before->ctime_ns());
   EXPECT_EQ(after->change(), before->change());
-  request.set_atime_ns(1);
-  EXPECT_EQ(bob.SetAttr(request)->atime_ns(), before->atime_ns() + 5);
+  request.mutable_atimes(0)->set_atime_ns(1);
+  ASSERT_TRUE(bob.SetAttr(request));
+  EXPECT_EQ(root.Stat(file)->atime_ns(), before->atime_ns() + 5);
 }
 
 TEST_F(PermissionTest, StickyDirectories) {

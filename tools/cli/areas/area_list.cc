@@ -16,7 +16,6 @@ Result<AreaList> ListAreas(Cluster& cluster, InodeId inode, bool exact) {
   AreaList all;
   for (;;) {
     const auto part = cluster.Run(cluster.engine().GetAreas(cred, request));
-    if (!part && part.error().code == ErrorCode::kNotSupported) return all;
     if (!part) return Fail(part.error());
     all.insert(all.end(), part->areas().begin(), part->areas().end());
     if (!part->more() || part->areas().empty()) break;

@@ -15,7 +15,7 @@ using AreaList = std::vector<pb::AreaInfo>;
 // Returns the areas (directories with a trash, quota, snapshots or change feed) that contain `inode`, nearest first.
 // `inode` must not be in a snapshot. If it is 0, returns all areas sorted by path. That requires the cluster key, or a
 // key confined to a directory, which gets only the areas in that directory. With `exact`, waits until the usage
-// includes writes that clients have buffered. Returns an empty list if the metaserver is too old for areas.
+// includes writes that clients have buffered.
 Result<AreaList> ListAreas(Cluster& cluster, InodeId inode, bool exact);
 
 // The limits and usage of one directory's quota, for display.

@@ -22,7 +22,6 @@ final class Errors {
     static final int ENOTEMPTY = 39;
     static final int ELOOP = 40;
     static final int ENODATA = 61;
-    static final int EOPNOTSUPP = 95;
     static final int ECANCELED = 125;
 
     private Errors() {}

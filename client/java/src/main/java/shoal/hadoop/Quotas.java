@@ -24,7 +24,6 @@ final class Quotas {
     private static final long DONT_SET = Long.MAX_VALUE;
     private static final long RESET = -1;
     private static final int EBUSY = 16;
-    private static final int EOPNOTSUPP = 95;
 
     private Quotas() {}
 
@@ -59,14 +58,14 @@ final class Quotas {
     }
 
     /**
-     * Returns the directory's own quota. Returns nothing instead of failing if the servers are too old for quotas or
-     * are still counting the usage, so that jobs that ask for sizes can continue.
+     * Returns the directory's own quota. Returns nothing instead of failing if the servers are still counting the
+     * usage, so that jobs that ask for sizes can continue.
      */
     static Optional<Quota> counted(Client client, String name) throws IOException {
         try {
             return own(client, name);
         } catch (ShoalException error) {
-            if (error.errno() == EOPNOTSUPP || error.errno() == EBUSY) {
+            if (error.errno() == EBUSY) {
                 return Optional.empty();
             }
             throw error;
