@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 
+#include "common/base/clock.h"
 #include "common/base/metrics.h"
 #include "metaserver/backup/backup_upload.h"
 #include "metaserver/db/backup_marks.h"

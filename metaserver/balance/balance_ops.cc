@@ -218,7 +218,8 @@ std::string Balancer::StuckReason() const {
     open += s.role == BalanceRole::kOpen;
     full += s.role == BalanceRole::kOpen && s.room == 0;
   }
-  const char* parts = policies_.has_codes() ? " (each part of a code a machine, in a rack that may take it)" : "";
+  const char* parts =
+      policies_.has_codes() ? " (each part of a code a separate machine, in a rack that may take it)" : "";
   return fmt::format("each copy needs a separate server{}, and there are only {} others{}; add servers, or free space",
                      parts, open, full ? fmt::format(", {} of them full", full) : "");
 }

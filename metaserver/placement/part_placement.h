@@ -45,8 +45,8 @@ class PartSites {
 
   const PartSite* Find(ServerId server) const;  // null if the server was removed
   bool Counts(ServerId server) const { return Find(server) && Find(server)->counts; }
-  // Returns the number of racks with a usable server (PartSite::counts), of any class, since replicas are
-  // spread over all of them.
+  // Returns the number of racks with a usable server (PartSite::counts), of any class, since replicas are spread over
+  // all of them.
   size_t racks() const { return racks_; }
   // Returns the number of machines with a usable server of this class.
   uint32_t Machines(std::string_view storage_class) const;

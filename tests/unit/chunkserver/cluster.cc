@@ -3,6 +3,7 @@
 #include "chunkserver/replica/layout.h"
 #include "common/base/checksum.h"
 #include "common/proto/check.pb.h"
+#include "common/proto/marks.pb.h"
 
 namespace shoal::test {
 
@@ -23,6 +24,7 @@ FakeMeta::FakeMeta(std::string cluster, uint16_t port, uint32_t incarnation, uin
   for (auto method : {pb::REGISTER, pb::HEARTBEAT, pb::REPORT_BAD_REPLICA, pb::INVENTORY_READY, pb::SCRUBBED}) {
     dispatcher_.On(method, [this](Request request) { Answer(std::move(request)); });
   }
+  dispatcher_.On(pb::MARKS, [](Request request) { request.Answer(pb::MarksResponse()); });  // it remembers none
   loop_.Start();
   server_ = std::make_unique<RpcServer>(std::vector<EventLoop*>{&loop_}, context_, dispatcher_);
   Status listening = server_->Listen({"127.0.0.1", port});
