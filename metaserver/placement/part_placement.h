@@ -18,8 +18,8 @@ struct PartSite {
   ServerId server;
   std::string rack, host;
   std::string storage_class{};
+  bool takes = true;   // false if it accepts no new data at the moment, where the caller cares about that
   bool counts = true;  // false if it is draining, was replaced, or has been unusable for the `narrow-after` time
-  bool takes = true;   // false in Fleet::present if it accepts no new data at the moment
 };
 
 // The placement requirements of an erasure-coded chunk. Must not outlive the string behind `storage_class`.

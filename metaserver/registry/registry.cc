@@ -300,7 +300,7 @@ PartSites ServerRegistry::Sites(BootTime now, int64_t wall_ns, Duration patience
     const Duration useless = e.failed_since == BootTime{0} ? DeadFor(e, now) : now - e.failed_since;
     const bool expected = useless <= patience || wall_ns < e.marks.maintenance_ns;
     const bool replaced = by_name[e.name] != id && !IsLive(id, now) && IsSameSeat(e, *Find(by_name[e.name]));
-    sites.push_back({id, e.rack, e.Domain(), e.storage_class, expected && !replaced && !e.IsEmptied()});
+    sites.push_back({id, e.rack, e.Domain(), e.storage_class, true, expected && !replaced && !e.IsEmptied()});
   }
   return PartSites(sites);
 }

@@ -36,6 +36,7 @@ Result<pb::StatPathResponse> Ask(Cluster& cluster, const Target& target) {
     *all.mutable_attr() = part->attr();
     if (first == 0) all.set_policy(part->policy());
     if (all.not_known().empty()) all.set_not_known(part->not_known());
+    if (part->has_opener_count()) all.set_opener_count(part->opener_count());
     all.mutable_openers()->MergeFrom(part->openers());
     all.mutable_extents()->MergeFrom(part->extents());
     all.mutable_health()->MergeFrom(part->health());

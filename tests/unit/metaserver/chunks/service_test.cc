@@ -548,7 +548,7 @@ TEST_F(ServiceTest, AListThatIsOlderThanARaiseCostsNoReplica) {
   FakeServer& s = cluster.server(extent.replicas(0).server());
   ASSERT_TRUE(client->Report(inode, extent, s.id));
   EXPECT_EQ(cluster.Chunk(extent.chunk()).version(), 2u);
-  cluster.loop.Sync([&] { s.listed = {{extent.chunk(), FakeReplica{extent.replicas(0).instance(), 1}}}; });
+  cluster.loop.Sync([&] { s.listed.emplace()[extent.chunk()] = {.instance = extent.replicas(0).instance()}; });
   EXPECT_EQ(s.SendInventory(), 1);
   ASSERT_TRUE(client->Grant(inode));  // would wait for a recovery
   EXPECT_EQ(cluster.Chunk(extent.chunk()).version(), 2u);
