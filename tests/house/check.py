@@ -7,6 +7,7 @@
  - no source file passes 1000 lines;
  - no two fault points have the same name;
  - every class and struct declared at namespace scope in a header has a contract comment right above it;
+ - the range of a `for` has no && or ||: GCC 16.2 destroys the temporaries of an operand that it has not evaluated;
  - no field of a message is a `string`: protobuf refuses what is not UTF-8, and names and paths need not be;
  - the docs link to pages and headings that exist, and name files that exist; the glossary's words are in theirs;
  - every function of shoal.h is exported by libshoal.map, in the manual page, and called by a test.
@@ -25,6 +26,7 @@ MAX_LINES = 1000
 
 CLASS = re.compile(r"^(?P<indent>\s*)(?:template\s*<.*>\s*)?(?P<kind>class|struct)\s+"
                    r"(?:\[\[\w+\]\]\s*|alignas\([^)]*\)\s*)*(?P<name>[A-Za-z_]\w*(?:::\w+)*)(?P<rest>[^;()]*)$")
+SHORT_CIRCUIT_RANGE = re.compile(r"\bfor \([^;:()]*(?:::[^;:()]*)* :\s(?:(?!\)(?: \{|\n| \w))[^;])*? (?:&&|\|\|)\s")
 NAMESPACE = re.compile(r"^\s*(?:inline\s+)?namespace\b(?P<name>[^{;]*)\{\s*$")
 
 
@@ -178,6 +180,10 @@ def breaches(root):
         if path.endswith(".proto"):
             for line in re.findall(r"^\s*(?:repeated |optional )?string (\w+) *=", text, re.M):
                 yield "%s: the field %s is a string; make it bytes, which can hold any name or path" % (name, line)
+        if path.endswith((".cc", ".h")):
+            for loop in SHORT_CIRCUIT_RANGE.finditer(text):
+                yield ("%s:%d: GCC 16.2 miscompiles && and || in the range of a for; compute the condition before it"
+                       % (name, text.count("\n", 0, loop.start()) + 1))
         if path.endswith(".cc") and not registered(path, root):
             yield "%s is in no CMakeLists.txt: it is never built (a test: never run); add it to its folder's" % name
         if path.endswith(".h"):

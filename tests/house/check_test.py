@@ -91,6 +91,12 @@ class CheckTest(unittest.TestCase):
         self.assertEqual(1, len(found), found)
         self.assertIn("has no table", found[0])
 
+    def test_a_short_circuit_in_a_range_is_found(self) -> None:
+        loops = "for (const std::string& a : b.empty() && c().empty() ? d : e) f();\nfor (auto&& a : b()) c = c || a;\n"
+        found = self.breaches(**{"common__a.h": loops})
+        self.assertEqual(1, len(found), found)
+        self.assertIn("a.h:1: GCC 16.2 miscompiles", found[0])
+
     def test_string_fields_are_found(self):
         found = self.breaches(common__proto__a_dot_proto="message A {\n  string name = 1;\n  bytes path = 2;  // a string\n}\n")
         self.assertEqual(1, len(found), found)

@@ -101,7 +101,8 @@ Outcome PlanDirectories(Plan& plan, const std::string& server, const std::vector
   const std::vector<std::string> packaged{"/var/lib/shoal/" + server};
   const bool unused = file->List("data") == packaged && ContentsOf(packaged[0]).empty();
   if (unused && !wanted.empty() && std::ranges::count(wanted, packaged[0]) == 0) file->Disable("data");
-  for (const std::string& directory : wanted.empty() && file->List("data").empty() ? packaged : wanted) {
+  const bool has_none = wanted.empty() && file->List("data").empty();
+  for (const std::string& directory : has_none ? packaged : wanted) {
     const std::vector<std::string> known = DirectoriesIn(*file);
     const std::string real = BehindLinks(directory);
     // Never create a directory that is already configured: if it is missing, its disk may be missing too.
