@@ -72,6 +72,7 @@ std::optional<Opened> AsyncOperations::Open(const Cred& cred, InodeId inode, int
   if (writes && (!core_.may_write || !core_.leases.Own(inode))) return std::nullopt;
   // Another client may be executing the file, which forbids opening it for writing. Only the metaserver knows.
   if (writes && IsExecutableFile(known->mode)) return std::nullopt;
+  if ((flags & kOpenToExecute) && known->written_elsewhere) return std::nullopt;
   constexpr uint32_t kAccess[] = {R_OK, W_OK, R_OK | W_OK, R_OK | W_OK};
   if (!MayAccess(*known, cred, flags & kOpenToExecute ? X_OK : kAccess[flags & O_ACCMODE])) return std::nullopt;
   if (core_.WritesBack(inode)) return std::nullopt;

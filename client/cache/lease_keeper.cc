@@ -1,10 +1,12 @@
 #include "client/cache/lease_keeper.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "common/cluster/posix_rules.h"
 #include "common/proto/lease.pb.h"
 
 namespace shoal::client {
@@ -97,7 +99,7 @@ Task<Status> LeaseKeeper::AcquireForMapping(StatePtr state) {
 
 Task<void> LeaseKeeper::AskForMapping(StatePtr state) {
   Status asked = co_await Ask(state, LeaseMode::kExclusive);
-  if (!asked && !IsGone(asked.error().code)) {
+  if (!asked && !IsGone(asked.error().code) && asked.error().code != ErrorCode::kTextBusy) {
     co_await core_.loop.Sleep(100ms);
     asked = {};
   }
@@ -146,6 +148,7 @@ Task<void> LeaseKeeper::AnswerRecall(std::shared_ptr<Request> request) {
   TaskGroup all(core_.loop);
   for (const pb::RecallLeasesRequest::One& one : message.leases()) all.Spawn(GiveUpOne(&one, &answer));
   co_await all.Join();
+  if (message.has_query()) answer.set_in_use(co_await IsInUse(message.query()));
   request->Answer(answer);
 }
 
@@ -156,9 +159,16 @@ Task<void> LeaseKeeper::GiveUpOne(const pb::RecallLeasesRequest::One* asked, pb:
   else kept = co_await GiveUp(inode, asked->keep_shared(), asked->keep_below());
   if (kept) answer->add_kept(inode.value);
   const StatePtr state = core_.Find(inode);
-  if (!state || state->exec_handles == 0) co_return;
-  if (caches_) co_await caches_->AwaitReleases(inode);
-  if (state->exec_handles > 0) answer->add_running(inode.value);
+  if (state && state->exec_handles > 0) answer->add_running(inode.value);
+}
+
+Task<bool> LeaseKeeper::IsInUse(const pb::UseQuery& query) {
+  if (opens_.IsOpening(query.open_id())) co_return true;
+  const StatePtr state = core_.Find(InodeId(query.inode()));
+  if (!state || (query.writing() ? state->write_handles - state->closing_handles : state->exec_handles) == 0)
+    co_return false;
+  if (!caches_) co_return true;
+  co_return co_await caches_->IsStillOpen(state->inode, query.writing() ? O_ACCMODE : kOpenToExecute);
 }
 
 // Returns whether a recalled shared lease may just be suspended, which keeps the cached pages. It may not if the file

@@ -78,6 +78,8 @@ class LeaseKeeper {
   Task<void> AskForMapping(StatePtr state);
   Task<void> AnswerRecall(std::shared_ptr<Request> request);
   Task<void> GiveUpOne(const pb::RecallLeasesRequest::One* asked, pb::RecallLeasesResponse* answer);
+  // Returns whether a program here still has the file open as the metaserver asks.
+  Task<bool> IsInUse(const pb::UseQuery& query);
   // GiveUp and WriteBackAndDrop handle the recall of one lease. A nonzero `keep_below` says that the client which
   // caused the recall only appends, so pages below that offset may stay cached. They return true if those pages were
   // kept; the lease then counts as suspended, not ended.

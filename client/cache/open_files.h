@@ -1,6 +1,8 @@
 // OpenFiles: tracks the files that this client has open, and reports opens and closes to the metaserver.
 #pragma once
 
+#include <set>
+
 #include "client/state/core.h"
 #include "client/state/locator.h"
 #include "common/proto/meta.pb.h"
@@ -13,6 +15,24 @@ namespace shoal::client {
 class OpenFiles {
  public:
   OpenFiles(Core& core, Locator& locator) : core_(core), locator_(locator), answered_(core.loop) {}
+
+  // Numbers an open that waits for the metaserver's answer (OpenRequest.open_id). Keep it until the handle is made: the
+  // metaserver's question whether the file is open can overtake that answer.
+  class Opening {
+   public:
+    explicit Opening(OpenFiles& files) : files_(files), id_(files.last_open_id_++ % UINT32_MAX + 1) {
+      files_.opening_.insert(id_);
+    }
+    ~Opening() { files_.opening_.erase(id_); }
+    Opening(const Opening&) = delete;
+    Opening& operator=(const Opening&) = delete;
+    uint32_t id() const { return id_; }
+
+   private:
+    OpenFiles& files_;
+    uint32_t id_;
+  };
+  bool IsOpening(uint32_t open_id) const { return opening_.contains(open_id); }
 
   HandlePtr MakeHandle(const StatePtr& state, const Cred& cred, int flags);
   HandlePtr InheritHandle(JournalEntry entry);
@@ -60,6 +80,8 @@ class OpenFiles {
   WaitList answered_;   // woken when unanswered_ falls to 0
   std::vector<InodeId> report_later_;
   int expect_data_ = 2;
+  uint64_t last_open_id_ = 0;
+  std::set<uint32_t> opening_;
 };
 
 }  // namespace shoal::client

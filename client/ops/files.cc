@@ -53,6 +53,8 @@ Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
   pb::OpenRequest request;
   request.set_inode(inode.value);
   request.set_flags(static_cast<uint32_t>(flags & (O_ACCMODE | O_TRUNC | O_APPEND | kOpenToExecute)));
+  const OpenFiles::Opening opening(impl_->opens);
+  request.set_open_id(opening.id());
   // The metaserver counts every open in the session, but only a truncating open changes stored metadata, and so is sent
   // as a mutation.
   const uint64_t since = core.leases.Now();
@@ -152,6 +154,7 @@ Task<Status> Engine::Flush(Handle& handle) {
 Task<Status> Engine::Release(HandlePtr handle, bool heard) {
   StatePtr state = handle->state_;
   state->exec_handles -= handle->executes();
+  state->closing_handles += handle->writes();
   if (handle->writes() && !state->IsClean()) {
     if (heard) {
       co_await impl_->writer.Settle(state);
@@ -165,6 +168,7 @@ Task<Status> Engine::Release(HandlePtr handle, bool heard) {
   state->lock_users.RemoveHandle(handle->number());
   const bool writes = handle->writes();
   handle.reset();
+  state->closing_handles -= writes;
   impl_->opens.End(std::move(state), writes);
   co_return status;
 }

@@ -162,6 +162,8 @@ Task<Result<Opened>> Engine::Create(const Cred& cred, InodeId parent, std::strin
   const InodeId there = known ? *known : InodeId();
   const NameChanges::Request change(impl_->names, parent, name);
   const uint64_t grant_epoch = impl_->core.gate.grant_epoch();
+  const OpenFiles::Opening opening(impl_->opens);
+  request.set_open_id(opening.id());
   Result<pb::OpenResponse> response =
       co_await impl_->core.session.Call<pb::OpenResponse>(pb::CREATE, request, cred, CallKind::kMutate);
   if (!unnamed && (!response || response->created())) impl_->names.Answered(response, parent, name, change);

@@ -17,6 +17,7 @@ void EngineImpl::FillOpen(pb::OpenSessionRequest& request) {
     if (core.IsVirtual(inode)) continue;
     for (int i = 0; i < state->opens.count(); ++i) request.add_open_inodes(inode.value);
     if (state->exec_handles > 0) request.add_running(inode.value);
+    if (state->write_handles > 0) request.add_writing(inode.value);
     (void)state->opens.TakeUnreported();
   }
   locks.FillOpen(request);

@@ -21,6 +21,7 @@ Task<Status> SendParts(std::shared_ptr<Connection> connection, const pb::OpenSes
     pb::OpenSessionRequest part;
     part.set_part(true);
     bool any = CopyPart(request->open_inodes(), first, part.mutable_open_inodes());
+    any |= CopyPart(request->writing(), first, part.mutable_writing());
     any |= CopyPart(request->locks(), first, part.mutable_locks());
     any |= CopyPart(request->shared(), first, part.mutable_shared());
     any |= CopyPart(request->exclusive(), first, part.mutable_exclusive());
@@ -37,6 +38,7 @@ Task<Status> SendListsAhead(std::shared_ptr<Connection> connection, pb::OpenSess
   if (request->ByteSizeLong() <= kMaxMessage) co_return Status{};
   CO_TRY(co_await SendParts(std::move(connection), request));
   request->clear_open_inodes();
+  request->clear_writing();
   request->clear_locks();
   request->clear_shared();
   request->clear_exclusive();

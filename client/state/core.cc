@@ -258,6 +258,7 @@ Attr FromProto(const pb::Attr& from) {
   attr.no_xattrs = from.no_xattrs();
   if (from.has_xattrs()) TakeXattrs(from.xattrs(), attr);
   attr.is_area = from.is_area();
+  attr.written_elsewhere = from.written_elsewhere();
   return attr;
 }
 

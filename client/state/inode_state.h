@@ -47,7 +47,8 @@ struct InodeState {
   uint32_t reader = 0;               // uid of the last opener or reader; chunkservers charge the file's reads to it
   std::set<uint32_t> write_openers;  // uids that have opened the file for writing since it was last closed by all
   int write_handles = 0;
-  int exec_handles = 0;  // open handles through which a kernel executes the file
+  int closing_handles = 0;  // those of `write_handles` that their programs have closed, and that are being flushed
+  int exec_handles = 0;     // open handles through which a kernel executes the file
 
   Opens opens;
   LockUsers lock_users;

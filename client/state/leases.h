@@ -258,8 +258,9 @@ class Caches {
   // Returns whether memory mappings of the file may have dirty pages that the next holder of a file lock must see. The
   // engine asks before it lets another client read the file, and invalidates all pages if the answer is true.
   virtual Task<bool> HasLockedStores(InodeId) { co_return false; }
-  // Waits, for a limited time, until the engine has been told of all closes of the file that programs have made so far.
-  virtual Task<void> AwaitReleases(InodeId) { co_return; }
+  // Returns false if programs have closed all the handles through which the engine has the file open with one of
+  // `flags`. The engine hears of a close only some time after the program's call has returned.
+  virtual Task<bool> IsStillOpen(InodeId, int /*flags*/) { co_return true; }
   // Called before the engine gives up a recalled lease, unless the recall lets it keep a shared one. The lease is still
   // valid, so the mount can open the file before another client removes it. That client is waiting, so this must end
   // soon.

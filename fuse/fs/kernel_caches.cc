@@ -128,8 +128,11 @@ Task<bool> KernelCaches::HasLockedStores(InodeId inode) {
   co_return co_await fs_.mappings().BeforeSharing(*file);
 }
 
-Task<void> KernelCaches::AwaitReleases(InodeId file) {
+// The kernel queues a RELEASE before close(2) returns, but does not wait for it.
+Task<bool> KernelCaches::IsStillOpen(InodeId file, int flags) {
   if (notifier_.started()) static_cast<void>(co_await fs_.queue().Drain(fs_.NodeOf(file), fs_.device(), kReleasesCome));
+  const auto counts = [flags](const FileHandle* handle) { return !handle->released && (handle->flags & flags) != 0; };
+  co_return std::ranges::any_of(fs_.HandlesOf(file), counts);
 }
 
 // Invalidates the inode's attributes, and its pages from the offset `pages_from` on, if given. The kernel creates a new

@@ -80,7 +80,7 @@ class KernelCaches : public client::Caches {
   bool MayKeepBelow(InodeId file, uint64_t end) const override;
   Task<void> DropEnd(InodeId file, uint64_t end) override { return DropInode(file, end); }
   Task<bool> HasLockedStores(InodeId file) override;
-  Task<void> AwaitReleases(InodeId file) override;
+  Task<bool> IsStillOpen(InodeId file, int flags) override;
   void Exposed(const client::Attr& last) override;
   void UseInvalidations(client::PendingInvalidations& outdated) override { invalidations_ = &outdated; }
   // Returns whether the kernel may still have pages of the file from under a lease that was lost. If so, call

@@ -60,6 +60,7 @@ void FillAttr(const View& view, InodeId id, const pb::InodeRecord& inode, pb::At
   attr->set_copies(inode.copies());
   attr->set_is_area(inode.is_area());
   attr->set_entries(inode.entries());
+  attr->set_written_elsewhere(view.IsWrittenElsewhere(id));
   attr->set_no_xattrs(!inode.has_xattrs() && inode.access_acl().empty() && inode.default_acl().empty());
 }
 

@@ -8,6 +8,7 @@
 #include "metaserver/namespace/usage.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
+#include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/mode.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/chunk_hooks.h"
@@ -15,15 +16,16 @@
 namespace shoal::meta {
 namespace {
 
-void CountOpen(const Namespace& ns, View& view, InodeId id, uint32_t flags) {
+void CountOpen(const Namespace& ns, View& view, InodeId id, uint32_t flags, uint32_t open_id) {
   if (view.snapshot()) return;                                // its files stay, open or not
   if (view.again() || view.caller().open_reported()) return;  // the session has told what it has open
   Sessions* sessions = &ns.sessions;
   SessionId session = view.session();
   const uint32_t access = view.caller().squashed() ? AccessOfOpenFlags(flags) : 0;
-  view.OnApplied([sessions, session, id, access, flags](TxnId) {
+  view.OnApplied([sessions, session, id, access, flags, open_id](TxnId) {
     sessions->AddOpen(session, id, access);
-    if (flags & kOpenToExecute) sessions->SetRunning(session, id, true);
+    if (flags & kOpenToExecute) sessions->AddUse(session, id, FileUse::kExecuting, open_id);
+    if ((flags & O_ACCMODE) != O_RDONLY) sessions->AddUse(session, id, FileUse::kWriting, open_id);
   });
 }
 
@@ -63,7 +65,7 @@ Status OpenExisting(const Namespace& ns, View& view, InodeId id, const pb::Inode
   TRY(TellAttr(ns, view, id, *now, response.mutable_attr(), LeaseOfOpen(*now, request.open_flags())));
   if (request.open()) {
     TRY(TellExtents(ns, view, id, *now, response.mutable_extents()));
-    CountOpen(ns, view, id, request.open_flags() | truncates);
+    CountOpen(ns, view, id, request.open_flags() | truncates, request.open_id());
   }
   return {};
 }
@@ -85,7 +87,7 @@ Status OpenMade(const Namespace& ns, View& view, InodeId id, const pb::CreateReq
   }
   TRY(TellAttr(ns, view, id, *inode, response.mutable_attr(), LeaseMode::kExclusive));  // nobody else knows of it
   response.set_spacious(ns.mode.spacious());
-  if (request.open()) CountOpen(ns, view, id, request.open_flags());
+  if (request.open()) CountOpen(ns, view, id, request.open_flags(), request.open_id());
   return {};
 }
 
@@ -152,6 +154,9 @@ Status Open(const Namespace& ns, View& view, const pb::OpenRequest& request, pb:
   if ((access & kWrite) && !request.answered()) {
     TRY(CheckNotRunning(ns, view, id, *inode));
   }
+  if (access == kExecute && !request.answered()) {
+    TRY(ns.leases.CheckUnused(view, view.session(), id, FileUse::kWriting));
+  }
   if ((request.flags() & O_TRUNC) && S_ISREG(inode->mode())) {
     TRY(TruncateForOpen(ns, view, id));
   }
@@ -159,7 +164,7 @@ Status Open(const Namespace& ns, View& view, const pb::OpenRequest& request, pb:
   TRY(TellAttr(ns, view, id, *now, response.mutable_attr(), LeaseOfOpen(*now, request.flags())));
   TRY(TellExtents(ns, view, id, *now, response.mutable_extents()));
   response.set_spacious(ns.mode.spacious());
-  CountOpen(ns, view, id, request.flags());
+  CountOpen(ns, view, id, request.flags(), request.open_id());
   return {};
 }
 

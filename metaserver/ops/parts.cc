@@ -188,7 +188,10 @@ Status CheckWritable(const Namespace& ns, View& view) {
 }
 
 Status CheckNotRunning(const Namespace& ns, View& view, InodeId id, const pb::InodeRecord& inode) {
-  return IsExecutableFile(inode.mode()) ? ns.leases.CheckNotRunning(view, view.session(), id) : Status();
+  if (IsExecutableFile(inode.mode())) {
+    TRY(ns.leases.Change(view, view.session(), {InodeChange{id, InodeChange::kAttributes}}));
+  }
+  return ns.leases.CheckUnused(view, view.session(), id, FileUse::kExecuting);
 }
 
 Status TruncateForOpen(const Namespace& ns, View& view, InodeId id) {

@@ -70,7 +70,7 @@ Result<const pb::InodeRecord*> PrepareNew(const Namespace& ns, View& view, Inode
 // An error while the file system is read-only, or if the client's key is: for opens to write, and for truncations,
 // which may take several steps.
 Status CheckWritable(const Namespace& ns, View& view);
-// Comes before a file is opened for writing, or truncated by its name. Errors: kTextBusy.
+// Comes before a file is opened for writing, or truncated. Errors: kTextBusy.
 Status CheckNotRunning(const Namespace& ns, View& view, InodeId id, const pb::InodeRecord& inode);
 // O_TRUNC: size 0, times, set-id bits.
 Status TruncateForOpen(const Namespace& ns, View& view, InodeId id);

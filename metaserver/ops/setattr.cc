@@ -155,7 +155,7 @@ Status SetAttr(const Namespace& ns, View& view, const Request& request, pb::Attr
   }
   if (request.has_size()) {
     TRY(CheckWritable(ns, view));
-    TRY(request.opened_for_write() ? Status() : CheckNotRunning(ns, view, id, *inode));
+    TRY(CheckNotRunning(ns, view, id, *inode));
     TRY(ns.leases.Change(view, view.session(), id));
     TRY(view.WaitWhileBusy(id));
     TRY(ns.chunks.Truncate(view, id, request.size()));

@@ -40,6 +40,11 @@ Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest
       crossed = true;
       return view.RetryAfter(1ms);
     }
+    // A client can have a running program open for writing, as when its session had ended and the program started
+    // meanwhile. It can't write without this lease.
+    if (request.exclusive()) {
+      TRY(CheckUnused(view, session, id, FileUse::kExecuting));
+    }
     const uint64_t keep_below = request.exclusive() && request.append() ? inode->size() : 0;
     TRY_ASSIGN(LeaseMode mode, crossed ? LeaseMode::kNone : Tell(view, session, id, want, true, keep_below));
     response.set_append(keep_below && mode == LeaseMode::kShared);

@@ -260,6 +260,9 @@ Status Leases::TellLater(View& view, SessionId session, const std::vector<InodeI
 bool Leases::TakeAlone(SessionId session, InodeId id) {
   const bool alone = InForce(session, id) != LeaseMode::kNone && !table_.HasOtherHolder(session, id);
   if (!alone || asked_.contains({session, id}) || IsSharedLately(id) || Closed(id, session)) return false;
+  // With the exclusive lease, the client could write the file, or make it executable and start it, without asking.
+  const FileUsers& users = sessions_.users();
+  if (users.Other(id, FileUse::kWriting, session) || users.Other(id, FileUse::kExecuting, session)) return false;
   table_.Set(session, id, LeaseMode::kExclusive);
   watched_.erase(session);
   return true;
@@ -330,7 +333,7 @@ void Leases::HearAnswer(const std::vector<Wanted>& wanted, const pb::RecallLease
   const std::unordered_set<uint64_t> kept(answer.kept().begin(), answer.kept().end());
   const std::unordered_set<uint64_t> running(answer.running().begin(), answer.running().end());
   for (const Wanted& one : wanted) {
-    sessions_.SetRunning(one.session, one.inode, running.contains(one.inode.value));
+    if (running.contains(one.inode.value)) sessions_.AddUse(one.session, one.inode, FileUse::kExecuting);
     Returned(one, one.keep_below && kept.contains(one.inode.value), connections);
   }
 }
@@ -516,6 +519,15 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
   std::unique_ptr<EventLoop::Timer> term;
   if (std::ranges::any_of(wanted, &Wanted::directory))
     term = env_.loop.RunAfter(kNamesTerm, [this, id, wanted] { EndNamesTerm(id, wanted); });
+  auto hear = [&](const pb::RecallLeasesResponse& answer, uint64_t connections) {
+    HearAnswer(wanted, answer, connections);
+  };
+  co_await CallHolder(id, request, until, hear);
+  for (const Wanted& one : wanted) EndAsking({id, one.inode});
+}
+
+Task<void> Leases::CallHolder(SessionId id, const pb::RecallLeasesRequest& request, const SteadyTime& until,
+                              std::function<void(const pb::RecallLeasesResponse&, uint64_t)> hear) {
   while (!stopping_) {
     Session* session = sessions_.Find(id);
     if (!session && table_.CountOf(id) == 0) break;
@@ -539,14 +551,13 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
       PendingReply pending = connection->Call(pb::RECALL_LEASES, request, Payload(), left);
       Result<Reply> reply = co_await pending;
       if (pb::RecallLeasesResponse answer; reply && ParseReply(*reply, answer)) {
-        HearAnswer(wanted, answer, connections);
+        hear(answer, connections);
         break;
       }
     }
     auto pause = env_.loop.Sleep(std::clamp<Duration>(left, 1ms, kAskAgain + sessions_.ReconnectJitter() / 4));
     co_await pause;  // meanwhile the client may reconnect, or its session may end
   }
-  for (const Wanted& one : wanted) EndAsking({id, one.inode});
 }
 
 void Leases::EndAsking(HolderAndInode lease) {

@@ -18,6 +18,7 @@
 #include "metaserver/txn/applier.h"
 #include "metaserver/txn/component.h"
 #include "metaserver/txn/context.h"
+#include "metaserver/txn/file_users.h"
 #include "metaserver/txn/view.h"
 
 namespace shoal::pb {
@@ -26,6 +27,7 @@ class AcquireLeaseResponse;
 class ListLeasesRequest;
 class ListLeasesResponse;
 class OpenSessionRequest;
+class RecallLeasesRequest;
 class RecallLeasesResponse;
 }  // namespace shoal::pb
 
@@ -110,9 +112,9 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // Call for a change of attributes that must take effect at once. Invalidates other clients' cached attributes
   // afterwards, without waiting for them.
   void ChangeFirst(View& view, SessionId session, InodeId id);
-  // Call before the session opens an executable file for writing, or truncates it. Fails with kTextBusy
-  // if another client is executing the file.
-  Status CheckNotRunning(View& view, SessionId session, InodeId id);
+  // Fails with kTextBusy if a client other than `session` uses the file in this way. Knows of a client that executes
+  // the file under its lease only once that lease has been suspended or recalled.
+  Status CheckUnused(View& view, SessionId session, InodeId id, FileUse use);
   // Gives the exclusive lease back to a session that is flushing writes buffered under a lease that it lost, unless
   // another client holds one. Others then wait until the flush is complete; the client is not told. Requires that
   // nobody else has changed the file since.
@@ -201,7 +203,8 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   void NoteShared(InodeId id, SessionId changer);
   std::vector<Wanted> ConflictsOf(SessionId session, InodeId id, LeaseMode leave, uint64_t keep_below);
   LeaseMode AsTold(SessionId session, InodeId id, LeaseMode held);
-  Task<Status> AskRunners(SessionId writer, InodeId id);
+  // Asks the client whether it still uses the file. Fails with kTextBusy if so, and otherwise forgets the use.
+  Task<Status> AskUser(InodeId id, FileUse use, FileUsers::User user);
   Status NeedRecall(View& view, SessionId waiting, std::vector<Wanted> wanted);
   Task<Status> Recall(SessionId waiting, std::vector<Wanted> wanted);
   Task<Status> RecallForWrite(SessionId session, InodeId id, std::vector<Wanted> wanted);
@@ -211,6 +214,11 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   void EndAsking(HolderAndInode lease);
   void AskFor(const std::vector<Wanted>& wanted);
   Task<void> Ask(SessionId session, std::vector<Wanted> wanted);
+  // Sends `request` until the client answers, and passes the answer to `hear`, with the session's connection count at
+  // the sending. Evicts the session if its process has exited, or at `until` (on the clock Sessions::Running), which
+  // the caller may move meanwhile.
+  Task<void> CallHolder(SessionId session, const pb::RecallLeasesRequest& request, const SteadyTime& until,
+                        std::function<void(const pb::RecallLeasesResponse&, uint64_t)> hear);
   void EndNamesTerm(SessionId session, const std::vector<Wanted>& wanted);
   void Grant(SessionId session, InodeId id, LeaseMode mode);
   bool Holds(const Wanted& wanted) const;

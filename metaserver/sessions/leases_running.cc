@@ -1,39 +1,47 @@
-// The part of Leases that keeps a program from being overwritten while another client runs it.
+// The part of Leases that keeps a file from being written on one client while another executes it.
 //
-// A client that holds a lease on a file (the right to cache it) executes the file without telling the metaserver, and
-// reports that only when it answers a recall of the lease. So before a write, the metaserver suspends the other
-// clients' leases, which makes them answer. It then asks again each client that has reported running the file, since
-// the program may have ended.
+// The metaserver hears of every open for writing. It marks the file's attributes for the other clients
+// (Attr.written_elsewhere), which then ask before they execute the file. Otherwise a client that holds a lease executes
+// the file without a request, and reports that only when it answers a recall. So before a program is opened for
+// writing, the metaserver suspends the other clients' leases, which makes them answer and drop the attributes.
+//
+// Either way, the metaserver knows only who may be using the file (FileUsers), so it asks that client before it
+// refuses.
 #include <fmt/format.h>
 
+#include "common/proto/lease.pb.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
 
 namespace shoal::meta {
 
-Status Leases::CheckNotRunning(View& view, SessionId session, InodeId id) {
-  if (view.again()) return {};
-  TRY(Change(view, session, {InodeChange{id, InodeChange::kAttributes}}));
-  if (sessions_.OtherRunners(session, id).empty()) return {};
-  return view.Require([this, session, id] { return AskRunners(session, id); });
+Status Leases::CheckUnused(View& view, SessionId session, InodeId id, FileUse use) {
+  if (view.again() || view.snapshot()) return {};
+  const std::optional<FileUsers::User> user = sessions_.users().Other(id, use, session);
+  if (!user) return {};
+  return view.Require([this, id, use, user] { return AskUser(id, use, *user); });
 }
 
-Task<Status> Leases::AskRunners(SessionId writer, InodeId id) {
-  std::vector<Wanted> wanted;
-  for (const SessionId runner : sessions_.OtherRunners(writer, id)) {
-    const LeaseMode held = table_.Held(runner, id);
-    const bool suspends = held == LeaseMode::kShared && !table_.KeepsBelow(runner, id);
-    // Recall does not contact a client whose lease is missing or suspended. So give this client an active shared lease
-    // first, to make Recall ask it whether it still runs the file.
-    if (suspends || held == LeaseMode::kNone) table_.Set(runner, id, LeaseMode::kShared);
-    wanted.push_back({.session = runner, .inode = id, .small = suspends ? InodeChange::kAttributes : 0});
+Task<Status> Leases::AskUser(InodeId id, FileUse use, FileUsers::User user) {
+  pb::RecallLeasesRequest request;
+  request.mutable_query()->set_inode(id.value);
+  request.mutable_query()->set_writing(use == FileUse::kWriting);
+  request.mutable_query()->set_open_id(user.open_id);
+  const SteadyTime until = sessions_.Running() + env_.options.session_timeout;
+  bool in_use = true;
+  auto hear = [&in_use](const pb::RecallLeasesResponse& answer, uint64_t) { in_use = answer.in_use(); };
+  co_await CallHolder(user.session, request, until, hear);
+  if (stopping_) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
+  const Session* session = sessions_.Find(user.session);
+  if (!in_use || !session || session->ending) {
+    sessions_.users().Remove(id, use, user);
+    co_return Status();
   }
-  CO_TRY(co_await Recall(SessionId(), std::move(wanted)));
-  const std::vector<SessionId> runners = sessions_.OtherRunners(writer, id);
-  if (runners.empty() || !sessions_.Find(writer)) co_return Status();
-  co_return Fail(ErrorCode::kTextBusy,
-                 fmt::format("the file is a program that is running on {}: write a new file, and rename that",
-                             sessions_.Find(runners.front())->host));
+  if (use == FileUse::kWriting)
+    co_return Fail(ErrorCode::kTextBusy, fmt::format("the program is open for writing on {}", session->host));
+  co_return Fail(
+      ErrorCode::kTextBusy,
+      fmt::format("the file is a program that is running on {}: write a new file, and rename that", session->host));
 }
 
 }  // namespace shoal::meta

@@ -103,6 +103,7 @@ Status SessionOps::TakePart(const std::shared_ptr<Connection>& connection, const
     return Fail(ErrorCode::kTooLarge, "the client has too many locks and open files to tell them");
   }
   parts.lists.mutable_open_inodes()->MergeFrom(part.open_inodes());
+  parts.lists.mutable_writing()->MergeFrom(part.writing());
   parts.lists.mutable_locks()->MergeFrom(part.locks());
   parts.lists.mutable_shared()->MergeFrom(part.shared());
   parts.lists.mutable_exclusive()->MergeFrom(part.exclusive());
@@ -225,14 +226,17 @@ void SessionOps::CountTold(Session& session, const pb::OpenSessionRequest& reque
     session.claimed_opens = true;
     for (uint32_t have = session.opens[inode]; have < count; ++have) sessions_.AddClaimedOpen(session.id, inode);
   }
-  for (const uint64_t inode : request.running()) sessions_.SetRunning(session.id, InodeId(inode), true);
+  for (const uint64_t inode : request.running()) sessions_.AddUse(session.id, InodeId(inode), FileUse::kExecuting);
+  for (const uint64_t inode : request.writing()) sessions_.AddUse(session.id, InodeId(inode), FileUse::kWriting);
   // Count the opens that were executed, but whose responses the client has not received. Do it now rather than when the
   // client resends the request, because another client could delete the file in between.
   for (const auto& opening : request.opening()) {
     if (opening.slot() >= session.slots.size()) continue;
     SlotState& slot = session.slots[opening.slot()];
-    if (slot.opened && slot.sequence == opening.sequence())
-      sessions_.AddClaimedOpen(session.id, std::exchange(slot.opened, InodeId()));
+    if (!slot.opened || slot.sequence != opening.sequence()) continue;
+    const InodeId opened = std::exchange(slot.opened, InodeId());
+    sessions_.AddClaimedOpen(session.id, opened);
+    sessions_.AddUse(session.id, opened, FileUse::kWriting);  // the request has created or truncated the file
   }
 }
 

@@ -103,12 +103,11 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
     const Session* session = Find(id);
     return session && AreAllBack() && !table_.IsOpenElsewhere(*session, inode);
   }
-  // SetRunning records whether the session's client may be executing the file as a program. OtherRunners returns the
-  // other sessions whose clients may be.
-  void SetRunning(SessionId session, InodeId inode, bool running) { table_.SetRunning(session, inode, running); }
-  std::vector<SessionId> OtherRunners(SessionId session, InodeId inode) const {
-    return table_.OtherRunners(session, inode);
+  // Records that the session's client may be writing or executing a file that it has open. See SessionTable.
+  void AddUse(SessionId session, InodeId inode, FileUse use, uint32_t open_id = 0) {
+    table_.AddUse(session, inode, use, open_id);
   }
+  FileUsers& users() { return table_.users(); }
   // Counts one more open of the inode by the session. `access`, if nonzero, holds the permission bits granted to this
   // open, which CheckOpened consults later.
   void AddOpen(SessionId session, InodeId inode, uint32_t access = 0) { table_.AddOpen(session, inode, access); }

@@ -35,18 +35,9 @@ bool SessionTable::IsOpenElsewhere(const Session& session, InodeId inode) const 
   return all != open_counts_.end() && (own == session.opens.end() || all->second > own->second);
 }
 
-void SessionTable::SetRunning(SessionId id, InodeId inode, bool running) {
-  const Session* session = running ? Find(id) : nullptr;
-  if (session && session->opens.contains(inode)) running_.emplace(inode, id);
-  else running_.erase({inode, id});
-}
-
-std::vector<SessionId> SessionTable::OtherRunners(SessionId session, InodeId inode) const {
-  std::vector<SessionId> runners;
-  for (auto at = running_.lower_bound({inode, SessionId()}); at != running_.end() && at->first == inode; ++at) {
-    if (at->second != session && Find(at->second)) runners.push_back(at->second);
-  }
-  return runners;
+void SessionTable::AddUse(SessionId id, InodeId inode, FileUse use, uint32_t open_id) {
+  const Session* session = Find(id);
+  if (session && session->opens.contains(inode)) users_.Add(inode, use, id, open_id);
 }
 
 void SessionTable::AddOpen(SessionId id, InodeId inode, uint32_t access) {
@@ -64,7 +55,7 @@ bool SessionTable::RemoveOpens(Session& session, InodeId inode, uint32_t count) 
   if ((open->second -= count) == 0) {
     session.opens.erase(open);
     session.permitted.erase(inode);
-    running_.erase({inode, session.id});
+    users_.Closed(inode, session.id);
   }
   auto total = open_counts_.find(inode);
   CHECK(total != open_counts_.end() && total->second >= count);

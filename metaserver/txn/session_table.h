@@ -12,6 +12,7 @@
 #include "common/base/result.h"
 #include "common/proto/meta.pb.h"
 #include "common/rpc/rpc.h"
+#include "metaserver/txn/file_users.h"
 
 namespace shoal::meta {
 
@@ -137,10 +138,10 @@ class SessionTable {
 
   bool IsOpen(InodeId inode) const { return open_counts_.contains(inode); }
   bool IsOpenElsewhere(const Session& session, InodeId inode) const;
-  // Records whether a process on the session's client may be executing the file as a program. The flag is cleared when
-  // the session no longer has the file open.
-  void SetRunning(SessionId session, InodeId inode, bool running);
-  std::vector<SessionId> OtherRunners(SessionId session, InodeId inode) const;
+  // Records that the session's client may be using the file in this way. Does nothing unless the session has the file
+  // open; the record ends with the session's last close of it. `open_id` is as in OpenRequest.
+  void AddUse(SessionId session, InodeId inode, FileUse use, uint32_t open_id = 0);
+  FileUsers& users() { return users_; }
   // Counts one more open of the inode by the session. `access`, if nonzero, holds the permission bits granted to this
   // open, and is added to Session::permitted.
   void AddOpen(SessionId session, InodeId inode, uint32_t access = 0);
@@ -151,7 +152,7 @@ class SessionTable {
  private:
   Map sessions_;
   std::unordered_map<InodeId, uint32_t> open_counts_;  // number of opens of each inode, summed over all sessions
-  std::set<std::pair<InodeId, SessionId>> running_;
+  FileUsers users_;
 };
 
 }  // namespace shoal::meta

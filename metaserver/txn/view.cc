@@ -309,6 +309,11 @@ Status View::WaitWhileBusy(InodeId id) {
   return ColdError();
 }
 
+bool View::IsWrittenElsewhere(InodeId file) const {
+  const SessionId asker = actor_ ? SessionId(actor_->session()) : session();
+  return !snapshot() && sources_.sessions.users().Other(file, FileUse::kWriting, asker);
+}
+
 Status View::Require(Prerequisite task) {
   needs_.prerequisite = std::move(task);
   return ColdError();

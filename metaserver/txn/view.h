@@ -85,6 +85,8 @@ class View {
   uint64_t author() const;
   const AreaTable& areas() const { return sources_.file_system.areas; }
   SessionId session() const { return SessionId(caller_->session()); }
+  // Whether a client other than the actor's may have the file open for writing.
+  bool IsWrittenElsewhere(InodeId file) const;
   int64_t now_ns() const { return now_ns_; }
   // The request is replayed after a power cut. It was permitted and answered before; whatever depended on more than
   // the records comes from the recipe.

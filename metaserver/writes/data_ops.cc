@@ -95,6 +95,8 @@ Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, 
   }
   TRY(leases_.Write(view, SessionId(caller.session()), id, overwrites));
   view.LeaveCaches();  // leases_.Write has recalled the conflicting leases, so the commit need not
+  // The bytes may have been buffered under a lease that was lost, after which another client has started the program.
+  TRY(leases_.CheckUnused(view, SessionId(caller.session()), id, FileUse::kExecuting));
   TRY(truncator_.CutTail(view, id));
   TRY_ASSIGN(*inode, view.GetInode(id));
   return {};

@@ -1,5 +1,6 @@
-"""While a program runs on one mount, writing to its file through another mount must fail with ETXTBSY."""
+"""A program is not written on one mount while it runs on another, nor started while it is written (ETXTBSY)."""
 
+import errno
 import shutil
 import signal
 import subprocess
@@ -25,6 +26,51 @@ class RunningPrograms(unittest.TestCase):
     def assert_busy(self) -> None:
         for write in WRITES:
             self.assertEqual(self.writer.run(write), "ETXTBSY", write)
+
+    def assert_does_not_start(self) -> None:
+        with self.assertRaises(OSError) as caught:
+            self.start().communicate()
+        self.assertEqual(caught.exception.errno, errno.ETXTBSY)
+
+    def assert_runs(self) -> None:
+        job = self.start()
+        self.assertEqual((job.communicate(), job.returncode), ((None, None), 0))
+
+    def test_it_does_not_start_for_just_as_long_as_it_is_open_for_writing(self) -> None:
+        self.writer.do("reading = os.open('program', os.O_RDONLY)")  # so the metaserver hears of no last close
+        for flags in ("os.O_WRONLY", "os.O_RDWR | os.O_CREAT") * 5:
+            self.assert_runs()
+            self.writer.do(f"fd = os.open('program', {flags}); flock(fd); os.write(fd, b'\\x7fELF')")
+            self.assert_does_not_start()
+            self.site.do(ANN, f"cat {home(self.b)}/program > /dev/null")  # takes a lease, under which it could start
+            self.assert_does_not_start()
+            self.writer.do("os.close(fd)")
+
+    def test_the_mode_at_the_time_of_the_open_does_not_matter(self) -> None:
+        other = self.site.program(home(self.b))
+        for changer in self.writer, other:
+            changer.do("os.chmod('program', 0o644)")
+            self.writer.do("fd = os.open('program', os.O_WRONLY)")
+            changer.do("os.chmod('program', 0o755)")
+            self.assert_does_not_start()
+            self.writer.do("os.close(fd)")
+            self.assert_runs()
+            job = self.start()
+            changer.do("os.chmod('program', 0o644)")
+            line = "with open('program', 'r+b', 0) as file: file.write(b'damage')"
+            self.assertEqual(self.writer.run(line), "ETXTBSY")
+            job.communicate()
+
+    def test_a_new_metaserver_and_a_new_worker_know_of_a_writer(self) -> None:
+        self.writer.do("fd = os.open('program', os.O_WRONLY)")
+        self.site.stop("metaserver", how=signal.SIGKILL)
+        self.site.start("metaserver", seconds=60)
+        self.assert_does_not_start()
+        for mount in self.a, self.b:
+            self.site.run("mount", "--upgrade", mount)
+            self.assert_does_not_start()
+        self.site.kill_mount(self.a)
+        self.assert_runs()
 
     def test_writers_are_refused_for_just_as_long_as_it_runs(self) -> None:
         for _ in range(10):

@@ -19,7 +19,8 @@ shoal_test(client_early_test SOURCES early_test.cc early_commit_test.cc LIBS sho
 shoal_test(client_xattrs_test SOURCES xattrs_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_far_test SOURCES far_test.cc listed_files_test.cc small_files_test.cc
   LIBS shoal_client shoal_metaserver shoal_chunkserver)
-shoal_test(client_locks_test SOURCES lease_turns_test.cc locks_test.cc lost_locks_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
+shoal_test(client_locks_test SOURCES lease_turns_test.cc locks_test.cc lost_locks_test.cc running_programs_test.cc
+  LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_rights_test SOURCES rights_test.cc root_squash_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_succession_test SOURCES journal_test.cc succession_test.cc succession_model_test.cc
   LIBS shoal_client shoal_metaserver shoal_chunkserver TIMEOUT 240)
