@@ -345,6 +345,8 @@ class Engine {
   std::vector<std::pair<InodeId, Cred>> UnstoredFiles() const;
   // Discards those writes, because a lost lock may have guarded the file. Only during LockFence::LocksLost.
   void DiscardUnstored(InodeId file);
+  // Returns the inode's path as far as it is cached, for log messages (LeaseBook::NameOf).
+  std::string NameOf(InodeId inode) const;
   // Whether a lock may be released while stores into mappings are still in the kernel. No other client has the file
   // open then, and the engine asks Caches::HasLockedStores before one opens it.
   bool IsSoleUser(const Handle& handle);

@@ -254,6 +254,8 @@ void Engine::DiscardUnstored(InodeId file) {
   if (const StatePtr state = impl_->core.Find(file)) impl_->leases.Discard(state);
 }
 
+std::string Engine::NameOf(InodeId inode) const { return impl_->core.leases.NameOf(inode); }
+
 bool Engine::IsSoleUser(const Handle& handle) { return CheckLocks(handle) && impl_->core.IsSoleUser(*handle.state()); }
 
 Task<void> Engine::StoreMapped(const Handle& handle) {

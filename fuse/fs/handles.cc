@@ -134,6 +134,7 @@ void MountFs::Drop(FileHandle* file) {
   const auto others = handles_of_.find(file->inode());
   others->second.erase(file);
   if (others->second.empty()) handles_of_.erase(others);
+  databases_.Closed(*file);
   companions_.Closed(*file);
   closed_locks_.Gone(*file);
   kernel_files_.Close(*file->kernel, file->flags);
@@ -236,6 +237,7 @@ Status MountFs::Inherit(client::Inheritance& inheritance) {
   }
   FindFormerHolders(*this);
   engine_.Proceed();
+  databases_.Inherit(inheritance);
   for (FileHandle* file : released) UnlockAndRemove(*this, file);
   for (auto& [id, handle] : inheritance.handles) {
     if (handle) ReleaseOp(*this, std::move(handle));

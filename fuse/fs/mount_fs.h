@@ -22,6 +22,7 @@
 #include "fuse/base/mount_options.h"
 #include "fuse/fs/closed_locks.h"
 #include "fuse/fs/companions.h"
+#include "fuse/fs/database_guard.h"
 #include "fuse/fs/former_holders.h"
 #include "fuse/fs/kernel_caches.h"
 #include "fuse/fs/kernel_files.h"
@@ -161,6 +162,7 @@ class MountFs {
   ClosedLocks& closed_locks() { return closed_locks_; }
   FormerHolders& former_holders() { return former_holders_; }
   Companions& companions() { return companions_; }
+  DatabaseGuard& databases() { return databases_; }
   PinnedFiles& pins() { return pins_; }
   RacedNames& raced() { return raced_; }
   Removed& removed() { return removed_; }
@@ -308,6 +310,7 @@ class MountFs {
   ClosedLocks closed_locks_{*this};
   FormerHolders former_holders_{*this};
   Companions companions_{engine_};
+  DatabaseGuard databases_{*this, loop_, engine_};
   PinnedFiles pins_{*this};
   RacedNames raced_{*this};
   Removed removed_;

@@ -65,6 +65,12 @@ Op Setattr(MountFs& fs, Call call, InodeId inode, client::AttrChange change, Fil
     co_return;
   }
   client::Handle* handle = file ? file->handle.get() : nullptr;
+  if (file && change.size) {
+    if (const Status allowed = co_await fs.databases().BeforeResize(*file); !allowed) {
+      call.Fail(allowed.error());
+      co_return;
+    }
+  }
   // Deal with a queued access time update first: send it now, unless this change sets the access time itself. Sent
   // later, it could undo this change, or be undone by it.
   if (const int64_t* read = fs.engine().atimes().Find(inode)) {

@@ -132,6 +132,7 @@ std::vector<uint64_t> PackPage(MountFs& fs, const DirHandle& dir, size_t first, 
       told.push_back(all.ino);
       fs.files().Told(entry.attr, 0, false);
       fs.files().FoundIn(entry.inode, dir.inode);
+      fs.databases().Named(dir.inode, entry.name, entry.inode);
     } else if (!packer.Add(entry.name.c_str(), fs.ShownNumber(entry.inode), entry.type, entry.cookie)) {
       break;
     }

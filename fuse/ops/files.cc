@@ -37,6 +37,15 @@ Task<void> RenewCaches(MountFs& fs, FileHandle& file, const client::Attr& attr) 
   if (fs.engine().atimes().IsDayOld(attr)) co_await fs.pages().DropRange(*file.kernel, {0, PageSize()});
 }
 
+// Fails the open and closes `file` if it belongs to a database that another mount is using. Returns false then.
+Task<bool> Admit(MountFs& fs, Call& call, FileHandle* file) {
+  const Status admitted = co_await fs.databases().Opened(*file, call.thread());
+  if (admitted) co_return true;
+  call.Fail(admitted.error());
+  fs.RemoveFile(file);
+  co_return false;
+}
+
 Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mode, fuse_file_info info) {
   call.Arm();
   const NameLease lease(fs, parent);
@@ -60,6 +69,8 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
   file->kernel->directory = parent;
   const bool named = (info.flags & O_TMPFILE) != O_TMPFILE;
   if (named) fs.companions().Opened(*file, call.process());
+  fs.databases().Named(parent, name, file->inode());
+  if (!co_await Admit(fs, call, file)) co_return;
   if (named) co_await fs.SyncNames(call.cred(), parent);
   if (!opened->created) co_await fs.files().Prepare(&opened->attr, call.thread(), KernelFiles::Use::kForced);
   if (!call.Create(opened->attr, named ? lease.MayBeCached(name, call.thread()) : Duration(), &info))
@@ -94,6 +105,7 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
   }
   SetCaching(fs, *file, info);
   fs.companions().Opened(*file, call.process());
+  if (!co_await Admit(fs, call, file)) co_return;
   if (fs.caches().IsOutdated(inode)) co_await fs.caches().DropOutdated(inode);
   if (!(info.flags & O_TRUNC)) co_await RenewCaches(fs, *file, opened->attr);
   if (info.flags & O_TRUNC) {
@@ -170,6 +182,10 @@ Op Write(MountFs& fs, Call call, FileHandle* file, FileChange change, Buffer dat
   // Let the engine check that the caller is still waiting, so that a killed caller's write is not applied later.
   how.asker = {&call, [](const void* who) { return static_cast<const Call*>(who)->waiting(); }};
   const size_t size = data.size();
+  if (const Status allowed = co_await fs.databases().BeforeWrite(*file); !allowed) {
+    FailWrite(call, *file, allowed.error());
+    co_return;
+  }
   co_await change.Begin();
   const Result<uint64_t> written = co_await change.Write(std::move(data), how);
   fs.freshness().Changed(file->inode());
@@ -264,7 +280,7 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
                      .length = size,
                      .append = how.append == true,
                      .thread = call.thread()});
-  if (!sync && change.IsQuiet()) {
+  if (!sync && change.IsQuiet() && fs.databases().MayWrite(*file)) {
     if (auto written = fs.engine().TryWrite(*file->handle, static_cast<uint64_t>(offset), piece, how)) {
       fs.freshness().Changed(file->inode());
       if (*written) change.Done(**written, size);

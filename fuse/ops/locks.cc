@@ -72,6 +72,7 @@ Op SetLock(MountFs& fs, Call call, FileHandle* file, uint64_t owner, bool flock,
   if (status) fs.companions().Locked(*file, range);
   if (status) co_await fs.caches().DropAllOutdated(file->inode());
   if (status) status = co_await fs.mappings().AfterLock(*file, range.pid, range.exclusive && !was_exclusive);
+  if (status && !flock) status = co_await fs.databases().Locked(*file, range, call.thread());
   if (status) fs.former_holders().Locked(*file, range);
   fs.lock_waits().End(wait_id);
   const bool answered = call.Answer(status);

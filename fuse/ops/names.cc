@@ -47,6 +47,7 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
     attr = co_await LookUpInUse(fs, call.cred_ptr(), parent, name);
   if (attr && S_ISDIR(attr->mode) && name != "..") co_await fs.caches().Place(attr->inode, node, name, call.thread());
   if (attr) co_await fs.files().Prepare(&*attr, call.thread(), KernelFiles::Use::kLookup);
+  if (attr) fs.databases().Named(parent, name, attr->inode);
   if (attr) call.Entry(*attr, lease.MayBeCached(name, call.thread()));
   else if (attr.error().code == ErrorCode::kNotFound) call.NoEntry(lease.MayBeCached(name, call.thread()));
   else call.Fail(attr.error());
@@ -125,6 +126,10 @@ void AnswerRemoved(MountFs& fs, Call& call, InodeId parent, const std::string& n
 
 Op Unlink(MountFs& fs, Call call, InodeId parent, std::string name) {
   call.Arm();
+  if (const Status allowed = co_await fs.databases().BeforeUnlink(call.cred(), parent, name, call.thread()); !allowed) {
+    call.Fail(allowed.error());
+    co_return;
+  }
   co_await fs.pins().Refresh();
   client::Cred cred = call.cred();
   const Result<bool> locked = fs.companions().GuardsRemoval(parent, call.process());
@@ -217,6 +222,7 @@ void ForgetOne(MountFs& fs, uint64_t node, uint64_t count) {
   fs.caches().Forgotten(inode);
   fs.removed().Forgotten(inode);
   fs.pins().Release(inode);
+  fs.databases().Forgotten(inode);
   fs.files().Forgotten(inode);
   fs.engine().Forgotten(inode);
 }
