@@ -12,6 +12,7 @@ struct ChecksumTables::Fetch {
   SteadyTime began;
   WaitList changed;
   bool ended = false;
+  Status served;  // the error of Reader::TryTable
 };
 
 ChecksumTables::ChecksumTables(Core& core, Reader& reader, Metrics& metrics)
@@ -62,8 +63,19 @@ std::shared_ptr<ChecksumTables::Fetch> ChecksumTables::FetchOf(const FileBlocks&
   return nullptr;
 }
 
-Task<std::vector<uint64_t>> ChecksumTables::Get(FileBlocks blocks, ChunkId chunk, Duration timeout) {
-  if (std::vector<uint64_t> known = Known(blocks); !known.empty()) co_return known;
+Task<Result<std::vector<uint64_t>>> ChecksumTables::Get(FileBlocks blocks, ChunkId chunk, Duration timeout) {
+  const SteadyTime deadline = Core::Now() + core_.options.timeout;
+  for (Duration pause = 10ms;; pause = std::min<Duration>(pause * 2, 500ms)) {
+    if (std::vector<uint64_t> known = Known(blocks); !known.empty()) co_return known;
+    const Status served = co_await AwaitFetch(blocks, chunk, timeout);
+    if (served) co_return Known(blocks);
+    if (Core::Now() >= deadline) co_return Fail(served.error());
+    co_await core_.loop.Sleep(pause);
+    if (core_.stopping || StampOf(*blocks.state) != blocks.stamp) co_return std::vector<uint64_t>();
+  }
+}
+
+Task<Status> ChecksumTables::AwaitFetch(FileBlocks blocks, ChunkId chunk, Duration timeout) {
   std::shared_ptr<Fetch> fetch = FetchOf(blocks, blocks.slice);
   if (!fetch) {
     const Table* before = Find(blocks.state->inode, blocks.slice - 1, blocks.stamp);
@@ -75,7 +87,7 @@ Task<std::vector<uint64_t>> ChecksumTables::Get(FileBlocks blocks, ChunkId chunk
   const SteadyTime deadline = fetch->began + timeout;
   const auto alarm = core_.loop.RunAfter(deadline - Core::Now(), [&fetch] { fetch->changed.WakeAll(); });
   while (!fetch->ended && Core::Now() < deadline) co_await fetch->changed.Wait();
-  co_return Known(blocks);
+  co_return fetch->served;
 }
 
 Task<void> ChecksumTables::Run(std::shared_ptr<Fetch> fetch, ChunkId chunk) {
@@ -88,6 +100,7 @@ Task<void> ChecksumTables::Run(std::shared_ptr<Fetch> fetch, ChunkId chunk) {
   const auto count = static_cast<uint32_t>(std::clamp(last, begin + 1, fetch->end * kSliceBlocks) - begin);
   const Result<std::vector<uint64_t>> table =
       co_await reader_.TryTable(asked.state, asked.index(), static_cast<uint32_t>(begin - chunk_begin), count);
+  if (!table) fetch->served = Fail(table.error());
   if (table && StampOf(*asked.state) == asked.stamp) {
     const uint64_t from = table->size() == count ? begin : chunk_begin, to = std::min(from + table->size(), last);
     for (uint64_t at = from; at < to; at += kSliceBlocks) {

@@ -34,7 +34,7 @@ struct FileBlocks {
 
 // Keeps the chunkservers' block checksums in bounded memory, one table per MiB of a file. A table is valid only while
 // the file has the DataStamp that it had when the checksums were requested, so nobody has to invalidate it.
-// Owner: DiskCache; lives on its loop. No errors.
+// Owner: DiskCache; lives on its loop. Errors: see Get.
 class ChecksumTables {
  public:
   ChecksumTables(Core& core, Reader& reader, Metrics& metrics);
@@ -43,9 +43,11 @@ class ChecksumTables {
   std::optional<DataStamp> StampOf(const InodeState& state) const;
   // Returns the chunk that holds the file's slice, or a null id if none of its checksums are cached under `stamp`.
   ChunkId ChunkOf(InodeId inode, uint64_t slice, const DataStamp& stamp) const;
-  // Returns the checksums of `blocks`, or an empty vector if they could not be fetched in time. Fetches missing ones,
-  // along with the rest of the chunk's if the file is read sequentially. Remembers `chunk` for ChunkOf.
-  Task<std::vector<uint64_t>> Get(FileBlocks blocks, ChunkId chunk, Duration timeout);
+  // Returns the checksums of `blocks`, or an empty vector if the chunkservers don't send them within `timeout`. Fetches
+  // missing ones, along with the rest of the chunk's if the file is read sequentially. Remembers `chunk` for ChunkOf.
+  // While no chunkserver serves the chunk, a miss would gain nothing. So Get then waits as a read does, and returns the
+  // chunkserver's error after options.timeout.
+  Task<Result<std::vector<uint64_t>>> Get(FileBlocks blocks, ChunkId chunk, Duration timeout);
   // Records the checksums of blocks, from `first` on, that were read from chunkservers while the file had `stamp`.
   void Learn(InodeId inode, uint64_t slice, const DataStamp& stamp, ChunkId chunk, uint32_t first,
              std::span<const uint64_t> checksums);
@@ -72,6 +74,8 @@ class ChecksumTables {
   const Table* Find(InodeId inode, uint64_t slice, const DataStamp& stamp) const;
   std::vector<uint64_t> Known(const FileBlocks& blocks) const;
   std::shared_ptr<Fetch> FetchOf(const FileBlocks& blocks, uint64_t slice) const;
+  // Starts or joins the request for the checksums of `blocks`, and waits until it ends or is `timeout` old.
+  Task<Status> AwaitFetch(FileBlocks blocks, ChunkId chunk, Duration timeout);
   Task<void> Run(std::shared_ptr<Fetch> fetch, ChunkId chunk);
   void Shrink();
 

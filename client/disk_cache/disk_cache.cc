@@ -40,7 +40,7 @@ Task<Result<Payload>> DiskCache::Read(StatePtr state, uint64_t index, uint32_t b
   const FileBlocks blocks{state, *stamp, slice, first, (to - 1) / kBlockSize + 1 - first};
   const BlockStore::Use use{false, WallClock() - BlockStore::kLongUnused.count()};
   store_.CountRead(uint64_t{blocks.count} * kBlockSize);
-  const BlockStore::Found found = co_await Find(blocks, chunk, use);
+  CO_TRY_ASSIGN(const BlockStore::Found found, co_await Find(blocks, chunk, use));
   std::vector<Gap> gaps = GapsIn(blocks, found.good);
   (gaps.empty() ? hits_ : misses_).Add();
   if (!gaps.empty()) {
@@ -71,11 +71,11 @@ Task<Result<ChunkId>> DiskCache::ChunkOf(StatePtr state, uint64_t slice) {
   co_return location->written ? location->chunk : ChunkId();
 }
 
-Task<BlockStore::Found> DiskCache::Find(FileBlocks blocks, ChunkId chunk, BlockStore::Use use) {
+Task<Result<BlockStore::Found>> DiskCache::Find(FileBlocks blocks, ChunkId chunk, BlockStore::Use use) {
   const Slice slice{chunk, blocks.number()};
   if (!store_.IsReadable() || (store_.Has(slice) & blocks.blocks()).none()) co_return BlockStore::Found();
   const Duration timeout = use.warms ? core_.options.timeout : core_.options.read_try;
-  std::vector<uint64_t> checksums = co_await tables_.Get(blocks, chunk, timeout);
+  CO_TRY_ASSIGN(std::vector<uint64_t> checksums, co_await tables_.Get(blocks, chunk, timeout));
   if (checksums.empty()) co_return BlockStore::Found();
   co_return co_await store_.Read(slice, blocks.first, std::move(checksums), use);
 }

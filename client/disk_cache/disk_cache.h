@@ -34,7 +34,7 @@ class DiskCache final : public ReadCache {
 
   // Returns the chunk that holds this slice (1 MiB) of the file, or a null id for a hole.
   Task<Result<ChunkId>> ChunkOf(StatePtr state, uint64_t slice);
-  Task<BlockStore::Found> Find(FileBlocks blocks, ChunkId chunk, BlockStore::Use use);
+  Task<Result<BlockStore::Found>> Find(FileBlocks blocks, ChunkId chunk, BlockStore::Use use);
   // Reads blocks from the chunkservers and caches them in the background. Once they are on disk, their bits are set in
   // `stored`, which may be null.
   Task<Result<Buffer>> Fetch(FileBlocks blocks, ChunkId chunk, BlockStore::Use use, Tally stored);

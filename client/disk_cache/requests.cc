@@ -45,7 +45,7 @@ Task<Status> DiskCache::ServeSlice(StatePtr state, uint64_t slice, CacheRequest 
   const FileBlocks blocks{state, *stamp, slice, 0, static_cast<uint32_t>((length + kBlockSize - 1) / kBlockSize)};
   const int64_t spared = WallClock() - (request.privileged ? 0 : kSparedFromUsers.count());
   const BlockStore::Use use{true, std::min(request.began_ns, spared)};
-  const BlockStore::Found found = co_await Find(blocks, chunk, use);
+  CO_TRY_ASSIGN(const BlockStore::Found found, co_await Find(blocks, chunk, use));
   *cached = found.good;
   if (request.action == CacheAction::kVerify) co_return Status();
   std::vector<Gap> gaps = GapsIn(blocks, found.good);

@@ -534,22 +534,27 @@ Task<Result<std::vector<uint64_t>>> Reader::AskForTable(uint32_t user, LocationP
 }
 
 Task<Result<std::vector<uint64_t>>> Reader::TryTable(StatePtr state, uint64_t index, uint32_t first, uint32_t count) {
-  Result<std::vector<uint64_t>> table = Fail(ErrorCode::kUnavailable, "no replica returned its checksum table");
   Result<LocationPtr> found = co_await locator_.Find(state, index);
   for (int round = 0; found && (*found)->chunk && (*found)->written; ++round) {
     const LocationPtr location = *found;
+    Result<std::vector<uint64_t>> table = Fail(ErrorCode::kUnavailable, "no replica returned its checksum table");
     if (location->coded) table = co_await ReadCodedTable(state, index, location);
+    bool may_be_readable = location->coded != nullptr;  // a read needs only one part
     const std::vector<size_t> order = Order(*location, first * kBlockSize, false);
     for (size_t i = 0; i < order.size() && !table; ++i) {
       const ReplicaPlace& place = location->replicas[order[i]];
       table = co_await AskForTable(state->reader, location, &place, first, count);
-      if (!table && (table.error().code == ErrorCode::kUnavailable || table.error().code == ErrorCode::kTimeout))
+      if (table) break;
+      const ErrorCode code = table.error().code;
+      if (code == ErrorCode::kUnavailable || code == ErrorCode::kTimeout)
         core_.servers.Avoid(place.address, core_.options.avoid_server);
+      may_be_readable |= code != ErrorCode::kUnavailable && code != ErrorCode::kLeaseLapsed;
     }
-    if (table || round > 0 || core_.stopping) break;
+    if (table || (round > 0 && !may_be_readable)) co_return table;
+    if (round > 0 || core_.stopping) break;
     found = co_await locator_.Refetch(state, index);
   }
-  co_return table;
+  co_return std::vector<uint64_t>();
 }
 
 Task<Result<std::vector<uint64_t>>> Reader::ReadTable(StatePtr state, uint64_t index, LocationPtr location,

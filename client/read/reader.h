@@ -58,6 +58,8 @@ class Reader {
                                                 bool await_servers = false);
   // Returns the checksums of `count` blocks starting at `first`. Erasure-coded chunks yield the whole
   // table instead. Unlike ReadTable, does not wait for a recovery or for servers that are down.
+  // Fails only if the server of each replica is down or has no lease, so that a read would fail too. If the checksums
+  // are missing for any other reason, returns none.
   Task<Result<std::vector<uint64_t>>> TryTable(StatePtr state, uint64_t index, uint32_t first, uint32_t count);
 
  private:

@@ -8,6 +8,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 from cached_mount import BLOCK, BLOCKS_AT, CacheCase, CachedMount, read, run
 from support.cluster_site import CHUNK, MIB, Site, content, write
@@ -141,12 +142,23 @@ class Coherence(CacheCase):
             site.run("meta", "restore", site.top / "backup", "--to", site.folder / "metaserver", "--move-aside")
             site.restart(*site.servers)
             site.await_well()
-            # Read a file first, which waits until the restarted chunkserver may serve. Before then, the mount could not
-            # get the checksums that validate its cached blocks, and would count misses.
-            site.run("cp", "shoal:/settle", site.top / "settle")
             mount.mount("64M")
             self.assertTrue(read(mount.at / "file") == patched(DATA, 9, b"later"))
             self.assertEqual(mount.fetched(), BLOCK)
+
+    def test_a_read_that_waits_for_its_chunkserver_still_uses_the_cache(self) -> None:
+        with Site(1) as site, ThreadPoolExecutor(1) as pool:
+            for name in ("file", "settle"):
+                site.put(f"shoal:/{name}", DATA)
+            mount = CachedMount(site, self.cache)
+            self.assertTrue(read(mount.at / "file") == DATA)
+            mount.remount()  # the new process has the blocks, but not their checksums
+            site.stop("chunkserver-1")
+            reading = pool.submit(read, mount.at / "file")
+            self.assertRaises(TimeoutError, reading.result, 2)  # longer than a table may take from a server that serves
+            site.restart("chunkserver-1")
+            self.assertTrue(reading.result() == DATA)
+            self.assertEqual(mount.fetched(), 0)
 
     def test_snapshots_and_clones_share_the_blocks_until_they_differ(self) -> None:
         mount, changed = self.mount(), patched(DATA, 9, b"new")
