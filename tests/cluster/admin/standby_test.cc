@@ -146,7 +146,7 @@ TEST_F(Standbys, ATakeOverWaitsForTheCachesOfAClientThatKnowsNoStandbys) {
   const std::string primary = PrimaryOf(*cluster_);
   const std::vector<std::string> standbys = StandbysOf(*cluster_);
   ASSERT_TRUE(Says(Shoal({"meta", "standby", "disable"}), 0, "is the only metaserver now"));
-  EventLoop loop("old client");
+  EventLoop loop("client");
   loop.Start();
   RpcContext context;
   context.key = *ClusterKey::Load(cluster_->dir() + "/cluster.key");

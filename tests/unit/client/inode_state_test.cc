@@ -81,7 +81,7 @@ TEST(FileLeaseTest, PagesOfALostLeaseOutliveOwnChangesOnly) {
   FileLease lease;
   lease.Lose(FileAt(7, 3), false, true);
   EXPECT_FALSE(lease.CheckMappedWrite(FileAt(7, 7), true)) << "another client made the change that was predicted";
-  EXPECT_FALSE(lease.CheckMappedWrite(FileAt(9), true)) << "an older metaserver has taken over";
+  EXPECT_FALSE(lease.CheckMappedWrite(FileAt(9), true)) << "the foreign changes are not known";
   EXPECT_TRUE(lease.CheckMappedWrite(FileAt(9, 3), false));
   pb::GrantWriteRequest grant;
   lease.SetExpected(grant);

@@ -238,8 +238,8 @@ TEST_F(LockHolder, DelaysNothingElseOfAClientThatWaitsForItThousandsOfTimes) {
   EXPECT_EQ(waiting.Good(), 4200u);
 }
 
-// Sends 4200 blocking lock requests on one connection, as an older client may. That exceeds the connection's limit of
-// 4096 requests in progress, yet the metaserver must still answer a further request on it.
+// Sends 4200 blocking lock requests on one connection, more than a real client would. That exceeds the connection's
+// limit of 4096 requests in progress, yet the metaserver must still answer a further request on it.
 TEST_F(LockHolder, IsHeardBehindThousandsOfWaits) {
   constexpr uint64_t kWaits = 4200;
   pb::SetLockRequest request;

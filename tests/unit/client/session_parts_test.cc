@@ -115,7 +115,7 @@ TEST(ClusterIdentity, KnowsAnotherFileSystemAndARestoredOne) {
   response.set_incarnation(4);
   EXPECT_EQ(identity.CheckHistory(response).error().code, ErrorCode::kRestored);
   response.set_created_ns(0);
-  EXPECT_TRUE(identity.CheckFileSystem(response, "peer")) << "an older metaserver does not say";
+  EXPECT_TRUE(identity.CheckFileSystem(response, "peer")) << "it does not say";
   response.set_created_ns(8);
   EXPECT_EQ(identity.CheckFileSystem(response, "peer").error().code, ErrorCode::kWrongCluster);
 }

@@ -40,7 +40,6 @@ TEST(Contact, SaysWhatToTypeWhere) {
               "start the metaserver (systemctl start shoal-metaserver), or give its address: --meta HOST:PORT");
   }
   EXPECT_EQ(next(ErrorCode::kTimeout, kNotPrimary, far), "shoal meta standby status");
-  // An old metaserver that is not the primary sends this code without a reason.
   EXPECT_EQ(next(ErrorCode::kNotReady, kNone, far), "shoal meta standby status");
 }
 

@@ -111,6 +111,8 @@ class CrowdsTest : public ::testing::Test {
     }
     h_.loop().Sync([this] {
       for (const auto& client : clients_) h_.parts().sessions.Find(SessionId(client->session))->connection = client;
+      own_connection_ = std::make_shared<PlayedClient>(h_.loop(), traffic_);
+      h_.parts().sessions.Find(SessionId(h_.session()))->connection = own_connection_;
     });
   }
   // Makes the clients with indices in [first, end) acquire a lease on `inode` concurrently.
@@ -148,6 +150,7 @@ class CrowdsTest : public ::testing::Test {
 
   Traffic traffic_;
   std::vector<std::shared_ptr<PlayedClient>> clients_;
+  std::shared_ptr<PlayedClient> own_connection_;  // answers for the session of the harness
   Harness h_;
   Names names_{h_};
 };

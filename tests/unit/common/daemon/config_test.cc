@@ -109,10 +109,7 @@ TEST_F(OptionsTest, ARelativeFileCountsFromTheConfigurationsDirectory) {
   EXPECT_EQ(key, etc.path() + "/secret.key") << "the one to create";
   here.File("secret.key", "");
   ASSERT_TRUE(Parse({"--config", config}));
-  EXPECT_EQ(key, "secret.key") << "as it once was";
-  etc.File("secret.key", "");
-  ASSERT_TRUE(Parse({"--config", config}));
-  EXPECT_EQ(key, etc.path() + "/secret.key");
+  EXPECT_EQ(key, etc.path() + "/secret.key") << "never the one in the working directory";
   ASSERT_TRUE(Parse({"--config", config, "--key", "other.key"}));
   EXPECT_EQ(key, "other.key") << "on the command line";
   std::filesystem::current_path(etc.path());
