@@ -8,6 +8,7 @@ void ClearInAttr(pb::Attr* attr) {
   attr->clear_quota();
   attr->clear_foreign_change();
   attr->clear_xattrs();
+  attr->clear_written_elsewhere();
   // Ignore the access time when comparing a replayed response with the original. The time may have been set by a client
   // that has died since, whose requests are not replayed.
   attr->clear_atime_ns();
