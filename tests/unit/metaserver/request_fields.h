@@ -27,7 +27,7 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"CloneRangeRequest", "source_snapshot source_index index length"},
     {"CommitWriteRequest", "end mtime_ns written_indices chunk_ids expected_change expected_foreign_change editors"},
     // `spare_chunk` is used only if the session may write that chunk.
-    {"CreateRequest", "mode open_flags umask spare_chunk"},
+    {"CreateRequest", "mode open_flags umask spare_chunk open_id"},
     {"CreateSnapshotRequest", "token timeout_ms"},
     {"DeleteSnapshotRequest", "number"},
     {"EmptyTrashRequest", "before_ns"},
@@ -50,9 +50,9 @@ inline const std::map<std::string, std::string> kNoInodes = {
     {"MkdirRequest", "mode umask"},
     {"MknodRequest", "mode rdev umask"},
     {"Opening", "slot sequence"},
-    {"OpenRequest", "flags"},
-    // `running` has inodes, but they are ignored unless the session has them open.
-    {"OpenSessionRequest", "seen_txn durable_txn kept_txn generation running"},
+    {"OpenRequest", "flags open_id"},
+    // `running` and `writing` have inodes, but they are ignored unless the session has them open.
+    {"OpenSessionRequest", "seen_txn durable_txn kept_txn generation running writing"},
     {"OwnerLimits", "max_bytes max_files"},
     {"ReadDirRequest", "cookie max_entries max_bytes"},
     {"ReadFeedRequest", "since_ns user wait_ms"},
