@@ -61,6 +61,21 @@ func TestOthersChangeTheNamesAroundANestedMount(t *testing.T) {
 	})
 }
 
+// The kernel detaches a nested mount if a name above it is invalidated, so a new keeper may only expire the names that it
+// has taken over.
+func TestNestedMountSurvivesATakeOverWithCachedNames(t *testing.T) {
+	survives(t, func(m *machine, running pod) {
+		old := m.supervisor
+		m.startSupervisor()
+		for _, directory := range []string{"volumes", "volumes/one/data", "volumes/one/data/sub"} {
+			must(t, m.files.Mkdir(directory+"/"+unique("rival"), 0o755))
+			running.goesOn()
+		}
+		old.terminate()
+		old.awaitExit(0)
+	})
+}
+
 func TestMountThatWaitsForItsClusterStays(t *testing.T) {
 	survives(t, func(m *machine, _ pod) {
 		old, next := m.use("volume:/volumes/one"), m.use("volume:/volumes/one")

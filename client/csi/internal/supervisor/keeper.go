@@ -14,11 +14,6 @@ import (
 	"shoal-csi/internal/mounts"
 )
 
-// fixedOptions are given to every mount, and turn off the kernel's caching of names. If Shoal 0.5.0 or earlier took
-// over the running mount, it would invalidate the cached names, and the kernel would then unmount whatever is mounted
-// inside any volume.
-const fixedOptions = "allow_other,entry_timeout=0,negative_timeout=0"
-
 // mountOptions returns the -o argument for a mount. On a node without a cache directory it omits the cache options
 // instead of failing, because an existing mount must still be taken over.
 func mountOptions(spec mounts.Spec, cacheDir string) string {
@@ -29,7 +24,7 @@ func mountOptions(spec mounts.Spec, cacheDir string) string {
 		slog.Warn("a mount with cache_size gets no cache: set driver.node.cacheDir in the chart, or --cache-dir")
 		options = slices.DeleteFunc(options, func(one string) bool { return strings.HasPrefix(one, "cache_size") })
 	}
-	return fixedOptions + "," + strings.Join(options, ",")
+	return "allow_other," + strings.Join(options, ",")
 }
 
 // startKeeper runs `shoal mount`, and returns once that process serves the mount. The process decides by itself whether
