@@ -86,6 +86,9 @@ class Version(unittest.TestCase):
         pom = ElementTree.parse(ROOT / "client/java/pom.xml")
         self.assertEqual(pom.findtext("{*}version"), version(ROOT, "--release"))
 
+    def test_the_chart_has_the_wire_version(self) -> None:
+        self.assertIn(f'wireVersion: "{version(ROOT, "--wire")}"', (ROOT / "client/csi/chart/Chart.yaml").read_text())
+
 
 if __name__ == "__main__":
     unittest.main()

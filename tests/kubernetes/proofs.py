@@ -96,6 +96,11 @@ def start_writer() -> None:
 
 def upgrade() -> None:
     before = identity()
+    annotate = "-n", "shoal", "annotate", "--overwrite", "--field-manager=helm", "daemonset/shoal-mounts"
+    wire = get("/apis/apps/v1/namespaces/shoal/daemonsets/shoal-mounts")["metadata"]["annotations"]["shoal/wire-version"]
+    kubectl(*annotate, "shoal/wire-version=1")
+    assert "has wire version 1" in run("sh", "-c", '! "$@" 2>&1', "-", "helm", "upgrade", *options(2))
+    kubectl(*annotate, f"shoal/wire-version={wire}")
     helm("upgrade", 2)
     expect({one["spec"]["containers"][0]["image"] for kind in PODS for one in pods(kind)}, {"localhost/shoal:2"})
     expect_writing()

@@ -40,6 +40,13 @@ install(FILES ${units}/shoal-chunkserver.service ${units}/shoal-chunkserver@.ser
 execute_process(COMMAND bash ${PROJECT_SOURCE_DIR}/tools/version --package
   OUTPUT_VARIABLE CPACK_PACKAGE_VERSION OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
 
+execute_process(COMMAND bash ${PROJECT_SOURCE_DIR}/tools/version --wire
+  OUTPUT_VARIABLE WIRE_VERSION OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/common/rpc/rpc.h)
+set(executable OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
+set(preinst ${CMAKE_CURRENT_BINARY_DIR}/preinst)
+configure_file(debian/preinst.in ${preinst} @ONLY FILE_PERMISSIONS ${executable})
+
 # What Debian's policy asks of each package.
 # Who builds packages maintains them: as dch(1), it takes their name and address from the environment.
 set(CPACK_PACKAGE_CONTACT "The Shoal authors <nobody@shoal.invalid>")
@@ -67,8 +74,13 @@ endforeach()
 
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-set(CPACK_DEBIAN_PACKAGE_GENERATE_SHLIBS ON)
-set(CPACK_DEBIAN_PACKAGE_GENERATE_SHLIBS_POLICY ">=")  # programs run with all later versions of the library
+# A compiler that is not the system's has a newer libstdc++, which the packages then bring along (debian/runtime).
+execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=libstdc++.so
+  OUTPUT_VARIABLE runtime OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+file(REAL_PATH ${runtime} runtime)
+if(NOT runtime MATCHES "^(/usr)?/lib(64)?/([^/]+-linux-[^/]+/)?[^/]+$" AND NOT CMAKE_CROSSCOMPILING)
+  set(CPACK_SHOAL_RUNTIME ${runtime})
+endif()
 foreach(SERVER metaserver chunkserver)
   set(MARKS "")
   if(SERVER STREQUAL metaserver)
@@ -81,16 +93,19 @@ foreach(SERVER metaserver chunkserver)
   install(FILES ${told}/etc/${SERVER}.conf DESTINATION /etc/shoal COMPONENT ${SERVER})
   set(control ${CMAKE_CURRENT_BINARY_DIR}/${SERVER})
   foreach(script postinst prerm postrm)
-    configure_file(debian/${script}.in ${control}/${script} @ONLY FILE_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
+    configure_file(debian/${script}.in ${control}/${script} @ONLY FILE_PERMISSIONS ${executable})
   endforeach()
   string(TOUPPER ${SERVER} upper)
   set(CPACK_DEBIAN_${upper}_PACKAGE_NAME shoal-${SERVER})
-  set(CPACK_DEBIAN_${upper}_PACKAGE_CONTROL_EXTRA ${control}/postinst ${control}/prerm ${control}/postrm)
+  set(CPACK_DEBIAN_${upper}_PACKAGE_CONTROL_EXTRA ${preinst} ${control}/postinst ${control}/prerm ${control}/postrm)
 endforeach()
 file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/conffiles "/etc/logrotate.d/shoal\n")
 file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/triggers "activate-noawait ldconfig\n")
+# Programs run with all later versions of the library. CPack would list the private libstdc++ too.
+file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/shlibs "libshoal 0 shoal-client (>= ${CPACK_PACKAGE_VERSION})\n")
 # CPack writes scripts that call ldconfig, too, unless scripts are named here.
 set(CPACK_DEBIAN_CLIENT_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_BINARY_DIR}/client/conffiles ${CMAKE_CURRENT_BINARY_DIR}/client/triggers
+  ${CMAKE_CURRENT_BINARY_DIR}/client/shlibs ${preinst}
   ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/postinst ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/prerm
   ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/postrm)
 
@@ -104,6 +119,7 @@ set(CPACK_DEBIAN_CLIENT_PACKAGE_RECOMMENDS fuse3)  # only mounts need it
 set(CPACK_DEBIAN_DEV_PACKAGE_NAME libshoal-dev)
 set(CPACK_DEBIAN_DEV_PACKAGE_DEPENDS "shoal-client (= ${CPACK_PACKAGE_VERSION})")
 set(CPACK_DEBIAN_DEV_PACKAGE_SECTION libdevel)
+set(CPACK_DEBIAN_DEV_PACKAGE_CONTROL_EXTRA ${preinst})
 # The Python package as pip would install it, but with the library of shoal-client.
 set(python ${CMAKE_SOURCE_DIR}/client/python)
 configure_file(${python}/METADATA.in ${CMAKE_CURRENT_BINARY_DIR}/python/METADATA @ONLY)
@@ -116,7 +132,7 @@ set(CPACK_DEBIAN_PYTHON_PACKAGE_SECTION python)
 set(CPACK_DEBIAN_PYTHON_PACKAGE_ARCHITECTURE all)
 set(CPACK_DEBIAN_PYTHON_PACKAGE_DEPENDS "python3 (>= 3.9), shoal-client (= ${CPACK_PACKAGE_VERSION})")
 set(CPACK_DEBIAN_PYTHON_PACKAGE_SUGGESTS python3-fsspec)
-set(CPACK_DEBIAN_PYTHON_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_SOURCE_DIR}/debian/python/postinst ${CMAKE_CURRENT_SOURCE_DIR}/debian/python/prerm)
+set(CPACK_DEBIAN_PYTHON_PACKAGE_CONTROL_EXTRA ${preinst} ${CMAKE_CURRENT_SOURCE_DIR}/debian/python/postinst ${CMAKE_CURRENT_SOURCE_DIR}/debian/python/prerm)
 
 set(about "Shoal is a distributed file system. It cuts files into chunks, keeps several
 checksummed copies of each on different machines, and makes new ones when a
@@ -146,5 +162,5 @@ set(CPACK_COMPONENTS_GROUPING IGNORE)
 set(CPACK_SET_DESTDIR ON)  # some files do not lie below the prefix: /etc, /sbin
 set(CPACK_INSTALL_PREFIX /usr)
 set(CPACK_STRIP_FILES ON)
-set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_CURRENT_SOURCE_DIR}/debian/settings.cmake)
+set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_CURRENT_SOURCE_DIR}/debian/staged.cmake)
 include(CPack)

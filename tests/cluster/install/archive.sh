@@ -16,7 +16,9 @@ grep 'but should run with 2.3' refusal
 mkdir 'any where'
 tar -xf "$("$packaging/archive" "$1" .)" -C 'any where' --strip-components 1
 cd 'any where'
-ls include/shoal/shoal.h lib/systemd/system/shoal-metaserver.service share/man/man1/shoal.1.gz install
+ls include/shoal/shoal.h lib/systemd/system/shoal-metaserver.service share/man/man1/shoal.1.gz install libexec/preinst
+# The system's own libstdc++ comes first, as on a machine without Shoal's compiler.
+export LD_LIBRARY_PATH=/usr/lib/$(uname -m)-linux-gnu
 needs=$(ldd bin/*) || true  # ldd fails on shoal-s3, which is linked statically
 ! grep '=>' <<<"$needs" | grep -vE 'any where|lib(c|m|z|gcc_s|stdc\+\+)\.so' || fail "it needs these of the system"
 

@@ -22,12 +22,16 @@ mount -t tmpfs shoal-test "$space"
 mkdir "$space"/{changes,work,root,packages}
 cp "$packages"/*.deb "$space/packages"
 mount -t overlay overlay -o "lowerdir=/,upperdir=$space/changes,workdir=$space/work" "$space/root"
+mount -t proc proc /proc
 mount -t proc proc "$space/root/proc"
 mount --rbind /dev "$space/root/dev"
 mount -t tmpfs run "$space/root/run"
 mkdir "$space/root/mnt/packages"
 mount --bind "$space/packages" "$space/root/mnt/packages"
 there() { chroot "$space/root" "$@"; }
+
+# As on a plain Debian, the loader must not find the libraries of the compiler that has built the packages.
+there sh -c 'for file in /etc/ld.so.conf.d/*; do dpkg -S "$file" >/dev/null 2>&1 || rm "$file"; done; ldconfig'
 
 step install
 there sh -c 'dpkg -i /mnt/packages/*.deb'
@@ -95,6 +99,34 @@ there diff -r /usr/include/linux /mnt/shoal/linux
 there shoal stat /mnt/shoal/linux/fuse.h | grep -q 'b'
 there umount /mnt/shoal
 
+step "packages are installed while programs of their wire version run, and only then"
+there mount /mnt/shoal
+there sh -c 'dpkg -i /mnt/packages/*.deb'
+there umount /mnt/shoal
+mkdir "$space"/root/mnt/{other,archive,archive/libexec}
+LC_ALL=C sed 's/shoal-wire-version=./shoal-wire-version=0/' "$space/root/usr/bin/shoal" |
+	install /dev/stdin "$space/root/mnt/other/shoal"
+# refused NAME COMMAND...: COMMAND fails, names the program NAME, and prints the steps.
+refused() {
+	! there "${@:2}" 2>"$space/refusal" || fail "${*:2} has passed although $1 runs"
+	grep -q "^  [0-9]* /mnt/other/$1 " "$space/refusal" && grep -q 'shoal meta backup' "$space/refusal" ||
+		fail "${*:2}: $(<"$space/refusal")"
+}
+there /mnt/other/shoal mount /mnt/shoal
+for package in "$space"/packages/*.deb; do refused shoal dpkg -i "/mnt/packages/${package##*/}"; done
+[ -z "$(there dpkg --audit)" ] || fail "the refusal has left a package half installed"
+there shoal umount /mnt/shoal
+# refused_beside NAME COMMAND...: the same while a stand-in for NAME runs. Like programs of wire version 1, it has no mark.
+refused_beside() {
+	cp /bin/sleep "$space/root/mnt/other/$1"
+	chroot "$space/root" "/mnt/other/$1" 600 &
+	await grep -qx "${1:0:15}" "/proc/$!/comm"
+	refused "$@"
+	kill $!
+	wait $! || true
+}
+for server in shoal-metaserver shoal-chunkserver; do refused_beside $server sh -c 'dpkg -i /mnt/packages/shoal-client_*.deb'; done
+
 step "a restore into a new directory"
 there shoal meta backup /root/backup
 there shoal meta restore /root/backup --to /srv/new/metaserver
@@ -124,7 +156,7 @@ mkdir "$space/root/root/in_cmake"
 cp "$projects/CMakeLists.txt" "$space/root/root/in_cmake"
 there sh -e <<'SH'
 cd /root/in_cmake
-cmake -S . -B build -DHELLO=/usr/share/doc/libshoal-dev/examples/hello.cc >/dev/null
+CXX=/usr/bin/g++ cmake -S . -B build -DHELLO=/usr/share/doc/libshoal-dev/examples/hello.cc >/dev/null
 cmake --build build >/dev/null
 build/hello /etc/shoal/client.conf | grep -x 'hello from libshoal'
 SH
@@ -170,4 +202,9 @@ done
 [ ! -e "$space/root/usr/lib/python3/dist-packages/shoal" ] || fail "the Python package has left something"
 ! there sh -c 'ldconfig -p | grep libshoal' || fail "the loader still knows the library"
 [ ! -e "$space/root/usr/bin/shoal" ] || fail "/usr/bin/shoal is still there"
+
+step "the archive's installer refuses too"
+dpkg-deb --info "$space"/packages/shoal-client_*.deb preinst | install /dev/stdin "$space/root/mnt/archive/libexec/preinst"
+cp "$projects/../../../tools/packaging/install" "$space/root/mnt/archive"
+refused_beside shoal-chunkserver /mnt/archive/install
 step done

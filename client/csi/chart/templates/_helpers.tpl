@@ -11,6 +11,12 @@ namespace: {{ (first .).Release.Namespace | quote }}
 labels: {{- include "shoal.labels" . | nindent 2 }}
 {{- end }}
 
+{{/* shoal.metadata with the wire version, for the workloads that checks.yaml looks at. */}}
+{{- define "shoal.wireMetadata" -}}
+{{ include "shoal.metadata" . }}
+annotations: {shoal/wire-version: {{ quote (first .).Chart.Annotations.wireVersion }}}
+{{- end }}
+
 {{/* A ServiceAccount that is bound to the Role of the same name. */}}
 {{- define "shoal.account" -}}
 {{- $name := printf "%s-%s" (first .).Release.Name (last .) -}}

@@ -29,3 +29,12 @@
     {{- end }}
   {{- end }}
 {{- end }}
+{{- /* Servers would refuse the running mounts of another wire version, which would lose their buffered writes. */}}
+{{- range $component, $kind := dict "mounts" "DaemonSet" "metaserver" "StatefulSet" "chunkserver" "StatefulSet" }}
+  {{- with lookup "apps/v1" $kind $.Release.Namespace (printf "%s-%s" $.Release.Name $component) }}
+    {{- $found := dig "metadata" "annotations" "shoal/wire-version" "1" . }}
+    {{- if ne $found $.Chart.Annotations.wireVersion }}
+      {{- fail (printf "the %s %s has wire version %s, and can't work with this chart's, which is %s: stop the pods that use volumes and then Shoal, as 'To another wire version' in docs/admin/kubernetes.md says" $kind .metadata.name $found $.Chart.Annotations.wireVersion) }}
+    {{- end }}
+  {{- end }}
+{{- end }}

@@ -4,7 +4,7 @@
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "shoal.metadata" $self | nindent 2 }}
+metadata: {{- include "shoal.wireMetadata" $self | nindent 2 }}
 spec:
   replicas: {{ .Values.cluster.chunkserver.replicas }}
   {{- include "shoal.serverSet" $self | nindent 2 }}

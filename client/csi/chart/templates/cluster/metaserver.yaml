@@ -5,7 +5,7 @@
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "shoal.metadata" $self | nindent 2 }}
+metadata: {{- include "shoal.wireMetadata" $self | nindent 2 }}
 spec:
   replicas: 3
   {{- include "shoal.serverSet" $self | nindent 2 }}

@@ -64,7 +64,7 @@ spec:
 {{- $self = list . "mounts" }}
 apiVersion: apps/v1
 kind: DaemonSet
-metadata: {{- include "shoal.metadata" $self | nindent 2 }}
+metadata: {{- include "shoal.wireMetadata" $self | nindent 2 }}
 spec:
   selector:
     matchLabels: {{- include "shoal.labels" $self | nindent 6 }}
