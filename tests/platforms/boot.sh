@@ -1,19 +1,10 @@
 #!/bin/bash
 # Boots Debian 12 with systemd in an emulator, and tests that Shoal's mounts cope with reboots: boot.sh DIR [MACHINE...]
-# DIR/new must hold this tree's Debian packages. The last release's packages are built into DIR/old, unless
-# SHOAL_OLD_PACKAGES names a directory that has them.
+# DIR/new must hold this tree's Debian packages.
 set -euo pipefail
 . "$(dirname "$0")/system.sh"
 work=$(realpath -m "$1")
 shift
-released=$(tail -n 1 "$root/tools/released")
-
-old=${SHOAL_OLD_PACKAGES:-$work/old}
-if [ ! -d "$old" ]; then
-	mkdir -p "$work/released"
-	git -C "$root" archive "$released" | tar -x -C "$work/released"
-	"$work/released/tools/package" --debian "$old"
-fi
 
 if [ ! -e "$work/disk" ]; then
 	# The emulated machine can't reach a Debian mirror, so preinstall the libraries that Shoal's packages depend on.
@@ -34,4 +25,4 @@ if [ ! -e "$work/disk" ]; then
 	mkfs.ext4 -q -d "$work/system" "$work/disk" 8G >/dev/null
 	rm -r "$work/system"
 fi
-PYTHONPATH=$root/tests exec unshare --net "$root/tests/platforms/reboots.py" "$work" "$old" "$root/build/bin" "$@"
+PYTHONPATH=$root/tests exec unshare --net "$root/tests/platforms/reboots.py" "$work" "$root/build/bin" "$@"

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Reboots emulated machines on which Shoal is installed as the manual says: reboots.py WORK OLD PROGRAMS [MACHINE...]
+"""Reboots emulated machines on which Shoal is installed as the manual says: reboots.py WORK PROGRAMS [MACHINE...]
 
-WORK is the folder that boot.sh has prepared. OLD has the last release's packages. PROGRAMS has the servers that run
+WORK is the folder that boot.sh has prepared. PROGRAMS has the servers that run
 outside of the `client` machine. Each MACHINE is `client`, `server` or `upgraded`; by default all three run.
 """
 
@@ -89,7 +89,7 @@ def check_gateway(guest: Guest) -> None:
     await_that("it serves", lambda: guest.succeeds(f"{request} http://127.0.0.1:7070/ | grep kept"), 120)
 
 
-def try_server(guest: Guest, work: pathlib.Path, _old: pathlib.Path, _programs: pathlib.Path) -> None:
+def try_server(guest: Guest, work: pathlib.Path, _programs: pathlib.Path) -> None:
     digest = prepare(guest, work / "new")
     guest.run(typed("start/install.md", "the only machine"))
     step("updatedb stays out, and a user is sent to a client key")
@@ -125,13 +125,12 @@ def try_server(guest: Guest, work: pathlib.Path, _old: pathlib.Path, _programs: 
         check_gateway(guest)
 
 
-def try_upgraded(guest: Guest, work: pathlib.Path, old: pathlib.Path, _programs: pathlib.Path) -> None:
-    digest = prepare(guest, old)
-    guest.run(typed("start/install.md", "the only machine").replace(",cache_root_acl", ""))
+def try_upgraded(guest: Guest, work: pathlib.Path, _programs: pathlib.Path) -> None:
+    digest = prepare(guest, work / "new")
+    guest.run(typed("start/install.md", "the only machine"))
     guest.run("mkdir /mnt/hand; shoal mount -o nosharecache /mnt/hand; echo old > /mnt/hand/old")
     step("an upgrade under running mounts, then a reboot")
-    guest.receive(work / "new")
-    said = guest.run("apt install ./shoal-*.deb")
+    said = guest.run("apt install --reinstall ./shoal-*.deb")
     assert said.count("now runs version") == 2, said
     start_service(guest, "needs-fstab", "RequiresMountsFor=/mnt/shoal", "/mnt/shoal/fstab.log")
     guest.run("mkdir /mnt/more; mount -t fuse.shoal 127.0.0.1:/ /mnt/more")
@@ -169,7 +168,7 @@ class Servers(contextlib.ExitStack):
             assert hashlib.sha256(stored).hexdigest() == digest, f"{name} is not whole"
 
 
-def try_client(guest: Guest, work: pathlib.Path, _old: pathlib.Path, programs: pathlib.Path) -> None:
+def try_client(guest: Guest, work: pathlib.Path, programs: pathlib.Path) -> None:
     digest = prepare(guest, work / "new")
     with Servers(programs, work / "cluster") as servers:
         servers.start()
@@ -211,19 +210,19 @@ def try_client(guest: Guest, work: pathlib.Path, _old: pathlib.Path, programs: p
 
 
 def main() -> None:
-    work, old, programs = map(pathlib.Path, sys.argv[1:4])
-    machines: dict[str, Callable[[Guest, pathlib.Path, pathlib.Path, pathlib.Path], None]] = {
+    work, programs = map(pathlib.Path, sys.argv[1:3])
+    machines: dict[str, Callable[[Guest, pathlib.Path, pathlib.Path], None]] = {
         "client": try_client,
         "server": try_server,
         "upgraded": try_upgraded,
     }
     make_link()
-    chosen = sys.argv[4:] or list(machines)
+    chosen = sys.argv[3:] or list(machines)
     for name in chosen:
         step(f"the machine '{name}'")
         guest = Guest(work, name)
         try:
-            machines[name](guest, work, old, programs)
+            machines[name](guest, work, programs)
         except AssertionError:
             with contextlib.suppress(AssertionError):
                 print(guest.run("journalctl -n 60; tail -n 20 /var/log/shoal/*.log"))

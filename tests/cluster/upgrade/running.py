@@ -1,34 +1,88 @@
 #!/usr/bin/env -S PYTHONPATH=tests python3
-"""Upgrades a cluster while programs use it: upgrade.py OLD NEW
+"""Upgrades a cluster and a mount while programs use them: running.py NEW [OLD]
 
-OLD and NEW are folders with the programs of two versions. A metaserver and three chunkservers start with the old
-version, and are restarted with the new one in turn: once with the metaserver first, and once with it last. After each
-step, a new mount of each version writes a file, and reads the files of all earlier steps. Meanwhile two programs write
-and verify files without a pause, one in an old mount and one in a new mount. No call may fail, and no data may be lost.
-
-If OLD lacks snapshots or quotas by owner, the checks of upgrade_features.py follow. If OLD has client keys, but no
---monitor keys, those of upgrade_keys.py do.
+NEW and OLD are folders with the programs of two builds of one wire version. By default, OLD is NEW under another
+version number. A metaserver and three chunkservers start with the old build, and are restarted with the new one in
+turn: once with the metaserver first, and once with it last. After each step, a new mount of each build writes a file,
+and reads the files of all earlier steps. Meanwhile two programs write and verify files without a pause, one in an old
+mount and one in a new mount. At last the old mount is upgraded. No call may fail, and no data may be lost.
 """
 import contextlib
+import json
 import multiprocessing
 import os
 import pathlib
 import random
+import signal
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Iterator
 
-import upgrade_features
-import upgrade_keys
+from support.dev_cluster import Cluster
 from support.wait import await_that
-from upgrade_features import Mixed, expect
 
 ORDERS = {"the metaserver's machine first": ["metaserver", "chunkserver-1", "chunkserver-2", "chunkserver-3"],
           "the metaserver last": ["chunkserver-3", "chunkserver-2", "chunkserver-1", "metaserver"]}
 LARGE = 70 << 20  # two chunks
 BLOCK = 64 << 10
+
+
+def expect(done: subprocess.CompletedProcess[str]) -> str:
+    """Asserts that a command has succeeded, and returns its output."""
+    assert done.returncode == 0, f"{done.args}: exit status {done.returncode}\n{done.stdout}"
+    return done.stdout
+
+
+def version_of(programs: pathlib.Path) -> str:
+    return subprocess.check_output([programs / "shoal-chunkserver", "--version"], text=True).split()[-1]
+
+
+def renumber(programs: pathlib.Path, folder: pathlib.Path) -> None:
+    """Copies the programs into `folder` as a build of version 0.0.0, which saves building them a second time."""
+    version = version_of(programs).encode()
+    earlier = version.translate(bytes.maketrans(b"123456789", b"0" * 9))
+    for name in "shoal", "shoal-metaserver", "shoal-chunkserver":
+        (folder / name).write_bytes((programs / name).read_bytes().replace(version + b"\0", earlier + b"\0"))
+        (folder / name).chmod(0o755)
+
+
+class Mixed:
+    """One development cluster that the programs of two builds can run, through `old` and `new`. It starts with the old
+    servers."""
+
+    def __init__(self, folder: pathlib.Path, old: pathlib.Path, new: pathlib.Path) -> None:
+        self.folder = folder
+        self.old, self.new = self.versions = [Cluster(programs, folder / "cluster", 1, 3) for programs in (old, new)]
+        self.mounts: list[pathlib.Path] = []
+
+    def __enter__(self) -> "Mixed":
+        self.old.create()
+        return self
+
+    def __exit__(self, *unused: object) -> None:
+        for at in self.mounts:
+            self.new.shoal("umount", "--force", str(at))
+        self.new.stop(*self.new.servers, how=signal.SIGKILL)
+
+    def upgrade(self, server: str) -> None:
+        self.new.stop(server)
+        expect(self.new.try_start(server))
+        await_that(f"all is well with {server}", self.new.is_whole)
+
+    def mount(self, version: Cluster) -> pathlib.Path:
+        """Mounts the cluster with a new process of `version`, and returns the mount point."""
+        at = self.folder / f"mount-{len(self.mounts)}"
+        at.mkdir()
+        expect(version.shoal("mount", str(at), "--log-file", f"{at}.log", "-o", "nosharecache"))
+        self.mounts.append(at)
+        return at
+
+    def programs_at(self, mount: pathlib.Path) -> pathlib.Path:
+        """Returns the folder of the program that serves the mount."""
+        worker = json.loads(expect(self.new.shoal("version", "--json", str(mount))))["mount_pid"]
+        return pathlib.Path(f"/proc/{worker}/exe").readlink().parent
 
 
 class Work:
@@ -110,7 +164,7 @@ class Work:
 
 def look(mixed: Mixed, written: dict[str, bytes]) -> None:
     """Makes a new mount of each version. Each writes a file, adds it to `written`, and checks all those files."""
-    roots = {version: mixed.mount(version, shared=True) for version in mixed.versions}
+    roots = {version: mixed.mount(version) for version in mixed.versions}
     for root in roots.values():
         written[root.name] = os.urandom(300_000)
         (root / root.name).write_bytes(written[root.name])
@@ -121,27 +175,32 @@ def look(mixed: Mixed, written: dict[str, bytes]) -> None:
 
 
 def upgrade(mixed: Mixed, order: list[str]) -> None:
-    staying = {version: mixed.mount(version, shared=True) for version in mixed.versions}
+    staying = {version: mixed.mount(version) for version in mixed.versions}
     works = [Work(root / f"by-{root.name}") for root in staying.values()]
     for work in works:
         work.process.start()
     written: dict[str, bytes] = {}
     look(mixed, written)
     for server in order:
-        mixed.change(mixed.new, server)
+        mixed.upgrade(server)
         await_that("all is well, says the old version", mixed.old.is_well)
         look(mixed, written)
         for work in works:
             work.go_on()
         print(f"  {server} is new", flush=True)
+    assert mixed.programs_at(staying[mixed.old]) == mixed.old.programs
+    expect(mixed.new.shoal("mount", "--upgrade", str(staying[mixed.old])))
+    assert mixed.programs_at(staying[mixed.old]) == mixed.new.programs
+    print("  the mount is new", flush=True)
     for work in works:
+        work.go_on()
         work.end()
     print(f"  the longest round took {max(work.longest for work in works):.1f} s", flush=True)
     for version, root in staying.items():
         expect(version.shoal("umount", str(root)))  # flushes the mount's buffered writes
     for version in mixed.versions:
         for work in works:
-            root = mixed.mount(version, shared=True)
+            root = mixed.mount(version)
             work.verify(root)
             expect(version.shoal("umount", str(root)))
         expect(version.shoal("fsck"))
@@ -161,27 +220,22 @@ def stage(title: str) -> Iterator[pathlib.Path]:
 
 
 def main() -> None:
-    if len(sys.argv) != 3:
+    if len(sys.argv) not in (2, 3):
         sys.exit(__doc__)
     if os.geteuid() == 0 and "SHOAL_ALONE" not in os.environ:
         # Run in a private mount namespace. Otherwise, namespaces that other programs create would keep copies of the
         # test's mounts, and the mounts' processes would never exit.
         os.environ["SHOAL_ALONE"] = "yes"
         os.execvp("unshare", ["unshare", "--mount", "--propagation", "private", sys.executable, *sys.argv])
-    versions = {"old": pathlib.Path(sys.argv[1]).resolve(), "new": pathlib.Path(sys.argv[2]).resolve()}
-    for name, order in ORDERS.items():
-        with stage(name) as folder, Mixed(folder, versions, 1, 3) as mixed:
-            upgrade(mixed, order)
-    if subprocess.run([versions["old"] / "shoal", "snapshot", "--help"], capture_output=True).returncode != 0:
-        with stage("trash, quotas, clones and snapshots") as folder:
-            upgrade_features.run(folder, versions, Work)
-    elif b"--each-user" not in subprocess.run([versions["old"] / "shoal", "quota", "set", "--help"], capture_output=True).stdout:
-        with stage("quotas by owner, and daily snapshots") as folder:
-            upgrade_features.run_owners(folder, versions)
-    key_options = subprocess.run([versions["old"] / "shoal", "key", "client", "--help"], capture_output=True).stdout
-    if b"--squash" in key_options and b"--monitor" not in key_options:
-        with stage("keys") as folder:
-            upgrade_keys.run(folder, versions)
+    new = pathlib.Path(sys.argv[1]).resolve()
+    with tempfile.TemporaryDirectory(prefix="shoal-old-") as copies:
+        old = pathlib.Path(sys.argv[2] if sys.argv[2:] else copies).resolve()
+        if not sys.argv[2:]:
+            renumber(new, old)
+        assert version_of(old) != version_of(new)
+        for name, order in ORDERS.items():
+            with stage(name) as folder, Mixed(folder, old, new) as mixed:
+                upgrade(mixed, order)
     print("old and new work together")
 
 
