@@ -10,7 +10,7 @@ add_executable(shoal
   cli/bench/bench.cc cli/bench/job.cc cli/bench/probe.cc cli/bench/recall.cc cli/bench/rows.cc cli/bench/scratch.cc
   cli/meta/backup.cc cli/meta/check.cc cli/meta/connection.cc cli/meta/owner.cc cli/meta/repair.cc cli/meta/restore.cc cli/meta/unknown.cc
   cli/meta/directory.cc cli/meta/members.cc cli/meta/standby.cc cli/meta/standby_force.cc
-  cli/meta/backup_search.cc cli/meta/salvage.cc cli/meta/standby_readdress.cc cli/child.cc cli/monitor.cc
+  cli/meta/backup_search.cc cli/meta/salvage.cc cli/meta/standby_readdress.cc cli/monitor.cc
   cli/setup/directories.cc cli/setup/late_key.cc cli/setup/leave.cc cli/setup/mount.cc cli/setup/notify.cc cli/setup/plan.cc
   cli/setup/server.cc cli/setup/settings_file.cc cli/setup/setup.cc cli/setup/ssd.cc
   cli/clients/evict.cc cli/clients/list.cc cli/clients/locks.cc

@@ -8,6 +8,7 @@
 
 #include "common/base/clock.h"
 #include "common/cluster/states.h"
+#include "common/daemon/child.h"
 #include "common/daemon/daemon.h"
 #include "common/daemon/server_main.h"
 #include "common/os/host_name.h"
@@ -15,7 +16,6 @@
 #include "common/report/causes.h"
 #include "common/report/event.h"
 #include "common/report/status.h"
-#include "tools/cli/child.h"
 #include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {

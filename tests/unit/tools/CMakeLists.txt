@@ -1,5 +1,5 @@
 shoal_test(tools_bench_verdict_test SOURCES bench_verdict_test.cc LIBS shoal_verdict)
 set(cli ${CMAKE_SOURCE_DIR}/tools/cli)
-shoal_test(tools_patience_test SOURCES progress_timeout_test.cc ${cli}/child.cc LIBS shoal_daemon)
+shoal_test(tools_patience_test SOURCES progress_timeout_test.cc LIBS shoal_daemon)
 shoal_test(tools_typed_test SOURCES times_test.cc typed_test.cc ${cli}/times.cc ${cli}/areas/typed.cc LIBS shoal_report)
 shoal_test(tools_trash_rows_test SOURCES trash_rows_test.cc ${cli}/areas/trash_rows.cc LIBS shoal_api)

@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
+#include "common/daemon/child.h"
 #include "tests/support/eventually.h"
-#include "tools/cli/child.h"
 
 namespace shoal::cli {
 namespace {

@@ -12,8 +12,8 @@
 #include "common/base/event_loop.h"
 #include "common/base/result.h"
 #include "common/cluster/states.h"
+#include "common/daemon/child.h"
 #include "common/os/descriptor.h"
-#include "tools/cli/child.h"
 #include "tools/cli/dev/layout.h"
 
 namespace shoal::cli::dev {

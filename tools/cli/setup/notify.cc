@@ -4,8 +4,8 @@
 #include <unistd.h>
 
 #include "common/base/printable.h"
+#include "common/daemon/child.h"
 #include "common/daemon/server_main.h"
-#include "tools/cli/child.h"
 #include "tools/cli/setup/plan.h"
 
 namespace shoal::cli::setup {

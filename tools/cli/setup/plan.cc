@@ -4,7 +4,7 @@
 #include <fmt/ranges.h>
 
 #include "common/base/printable.h"
-#include "tools/cli/child.h"
+#include "common/daemon/child.h"
 
 namespace shoal::cli::setup {
 

@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "common/cluster/states.h"
+#include "common/daemon/child.h"
 #include "common/daemon/server_main.h"
 #include "common/os/host_name.h"
 #include "common/proto/events.pb.h"
@@ -16,7 +17,6 @@
 #include "common/rpc/resolver.h"
 #include "metaserver/db/state_db.h"
 #include "metaserver/standby/member_file.h"
-#include "tools/cli/child.h"
 #include "tools/cli/meta/connection.h"
 #include "tools/cli/meta/members.h"
 #include "tools/cli/setup/plan.h"

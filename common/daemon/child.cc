@@ -1,4 +1,4 @@
-#include "tools/cli/child.h"
+#include "common/daemon/child.h"
 
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -15,7 +15,7 @@
 #include "common/daemon/config.h"
 #include "common/os/descriptor.h"
 
-namespace shoal::cli {
+namespace shoal {
 namespace {
 
 constexpr size_t kMaxChildOutput = 1 << 20;
@@ -129,4 +129,4 @@ Result<std::string> RunChild(const std::vector<std::string>& command, Duration t
   return Fail(ErrorCode::kInternal, ending.output);
 }
 
-}  // namespace shoal::cli
+}  // namespace shoal

@@ -9,7 +9,7 @@
 #include "common/base/event_loop.h"
 #include "common/base/result.h"
 
-namespace shoal::cli {
+namespace shoal {
 
 // A timeout for a long wait, which also reports on standard error what is awaited: after three seconds, then every ten.
 // Not thread-safe.
@@ -44,4 +44,4 @@ Result<std::string> RunChild(const std::vector<std::string>& command, Duration t
 // Returns the path of the program `name` in the directory of the running executable.
 std::string Program(const std::string& name);
 
-}  // namespace shoal::cli
+}  // namespace shoal
