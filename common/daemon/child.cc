@@ -111,6 +111,9 @@ Result<std::string> RunChild(const std::vector<std::string>& command, Duration t
   const Descriptor given(input.empty() ? open("/dev/null", O_RDONLY | O_CLOEXEC) : memfd_create("input", MFD_CLOEXEC));
   if (!given || (!input.empty() && pwrite(given.get(), input.data(), input.size(), 0) != std::ssize(input)))
     return Fail(ErrnoError(errno, "can't make the input of " + command[0]));
+  // A SIGCHLD that this process has inherited as ignored would make the kernel discard the exit status.
+  if (struct sigaction now{}; sigaction(SIGCHLD, nullptr, &now) == 0 && now.sa_handler == SIG_IGN)
+    std::signal(SIGCHLD, SIG_DFL);
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0) return Fail(ErrnoError(errno, "pipe"));
   const Descriptor output(ends[0]);

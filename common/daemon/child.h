@@ -37,8 +37,8 @@ class ProgressTimeout {
 };
 
 // Runs a program, found through PATH, without a shell and without Shoal's settings in its environment. Kills it after
-// `timeout`. Returns the first MiB of its combined stdout and stderr; on a non-zero exit status, that text is the error
-// message. During a long run, prints "waiting for `what`" now and then.
+// `timeout`. Returns the first MiB of its combined stdout and stderr; on a non-zero exit status, that text is the
+// message of the error kInternal. During a long run, prints "waiting for `what`" now and then.
 Result<std::string> RunChild(const std::vector<std::string>& command, Duration timeout, const std::string& what,
                              const std::string& input = {});
 // Returns the path of the program `name` in the directory of the running executable.

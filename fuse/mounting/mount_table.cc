@@ -2,9 +2,7 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <spawn.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -14,44 +12,25 @@
 #include <cstring>
 #include <filesystem>
 
+#include "common/daemon/child.h"
 #include "fuse/base/channel.h"
 #include "fuse/base/control.h"
 #include "fuse/mounting/mount_api.h"
 #include "fuse/proc/files.h"
-
-extern char** environ;
 
 namespace shoal::fuse {
 namespace {
 
 // Runs fusermount3; its words on standard error become the error.
 Status RunFusermount(const std::string& mountpoint, bool lazy) {
-  int pipe_fds[2];
-  if (pipe2(pipe_fds, O_CLOEXEC) != 0) return Fail(ErrnoError(errno, "pipe"));
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  posix_spawn_file_actions_adddup2(&actions, pipe_fds[1], 2);
-  std::string program = "fusermount3", unmount = "-u", detach = "-z", end = "--", where = mountpoint;
-  std::vector<char*> argv{program.data(), unmount.data()};
-  if (lazy) argv.push_back(detach.data());
-  argv.insert(argv.end(), {end.data(), where.data(), nullptr});
-  pid_t child = 0;
-  int error = posix_spawnp(&child, "fusermount3", &actions, nullptr, argv.data(), environ);
-  posix_spawn_file_actions_destroy(&actions);
-  close(pipe_fds[1]);
-  std::string said;
-  char part[512];
-  for (ssize_t n; !error && (n = read(pipe_fds[0], part, sizeof part)) > 0;) said.append(part, static_cast<size_t>(n));
-  close(pipe_fds[0]);
-  if (error) return Fail(ErrnoError(error, "fusermount3 (install the package fuse3)"));
-  int status = 0;
-  while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
-  }
-  if (WIFEXITED(status) && WEXITSTATUS(status) == 0) return {};
-  while (!said.empty() && said.back() == '\n') said.pop_back();
+  const std::vector<std::string> command = {"fusermount3", lazy ? "-uz" : "-u", "--", mountpoint};
+  const Result<std::string> ran = RunChild(command, Duration::max(), "fusermount3");
+  if (ran) return {};
+  const Error& error = ran.error();
+  if (error.code != ErrorCode::kInternal) return Fail(error.code, error.message + " (install the package fuse3)");
   // Its exit status is 1 whatever has failed; its message ends with the C library's text of the errno.
-  const bool busy = said.ends_with(std::strerror(EBUSY));
-  return Fail(busy ? ErrorCode::kBusy : ErrorCode::kNotPermitted, said.empty() ? "fusermount3 failed" : said);
+  const bool busy = error.message.ends_with(std::strerror(EBUSY));
+  return Fail(busy ? ErrorCode::kBusy : ErrorCode::kNotPermitted, error.message);
 }
 
 }  // namespace

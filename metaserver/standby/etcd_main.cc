@@ -13,6 +13,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/printable.h"
+#include "common/daemon/child.h"
 #include "common/daemon/daemon.h"
 #include "common/daemon/server_main.h"
 #include "common/os/files.h"
@@ -39,14 +40,10 @@ Result<std::string> FindEtcd(const std::string& program) {
 // Returns `program`, or an error if it is an etcd before 3.4, which would start but lacks learners. Accepts a program
 // that prints no version.
 Result<std::string> RefuseIfOld(const std::string& program) {
-  const std::string command = "timeout 5 env -i " + Quoted(program) + " --version 2>/dev/null";
-  char line[64] = "";
-  if (FILE* told = popen(command.c_str(), "re")) {
-    if (!fgets(line, sizeof line, told)) line[0] = 0;
-    pclose(told);
-  }
+  // An empty environment, as etcd takes its ETCD_* variables for settings.
+  const std::string told = RunChild({"env", "-i", program, "--version"}, 5s, program).value_or("");
   for (const std::string old : {"2", "3.0", "3.1", "3.2", "3.3"}) {
-    if (!std::string_view(line).starts_with("etcd Version: " + old + ".")) continue;
+    if (!told.contains("etcd Version: " + old + ".")) continue;
     return Fail(
         ErrorCode::kNotSupported,
         fmt::format("{} is etcd {}, which is too old: install etcd 3.5, and name it with --etcd", program, old));

@@ -1,5 +1,7 @@
 #include <gtest/gtest.h>
 
+#include <csignal>
+
 #include "common/daemon/child.h"
 #include "tests/support/eventually.h"
 
@@ -23,6 +25,11 @@ TEST(RunChild, LetsAProgramWithLongOutputFinish) {
   const Result<std::string> output = RunChild({"head", "-c", "3000000", "/dev/zero"}, 30s, "head");
   ASSERT_TRUE(output) << ToString(output.error());
   EXPECT_LT(output->size(), 2U << 20);
+}
+
+TEST(RunChild, LearnsTheExitStatusThoughSigchldWasIgnored) {
+  std::signal(SIGCHLD, SIG_IGN);
+  EXPECT_TRUE(RunChild({"true"}, 30s, "true"));
 }
 
 TEST(RunChild, EndsAProgramWithEndlessOutputAtTheTimeout) {
