@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <filesystem>
+#include <nlohmann/json.hpp>
 
 #include "common/base/fault_point.h"
 #include "common/base/printable.h"
@@ -106,14 +107,7 @@ std::string AbsolutePath(const std::string& path) {
   return text;
 }
 
-std::string JsonQuote(std::string_view text) {
-  std::string quoted = "\"";
-  for (char c : AsUtf8(text)) {
-    if (c == '"' || c == '\\') quoted += '\\';
-    quoted += static_cast<unsigned char>(c) < 0x20 ? fmt::format("\\u{:04x}", static_cast<int>(c)) : std::string(1, c);
-  }
-  return quoted + "\"";
-}
+std::string JsonQuote(std::string_view text) { return nlohmann::json(AsUtf8(text)).dump(); }
 
 Result<ClusterKey> LoadKey(const std::string& path) {
   if (access(path.c_str(), F_OK) != 0) {
