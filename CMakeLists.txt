@@ -114,6 +114,7 @@ if(FUSE3_VERSION VERSION_LESS 3.14)  # for fuse_session_custom_io
     "Ubuntu 24.04 or later; the portable archive then runs here. See docs/reference/platforms.md.")
 endif()
 pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
+pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 find_package(leveldb REQUIRED)
 find_package(CLI11 REQUIRED)
 find_package(nlohmann_json REQUIRED)

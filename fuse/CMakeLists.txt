@@ -20,7 +20,7 @@ add_library(shoal_fuse STATIC
   keeper/keeper.cc keeper/mount_process.cc keeper/succession.cc keeper/watchdog.cc keeper/worker.cc
   mount.cc unmount.cc upgrade.cc)
 target_link_libraries(shoal_fuse PUBLIC shoal_client shoal_common
-  PRIVATE shoal_daemon PkgConfig::FUSE3 ${CMAKE_DL_LIBS})
+  PRIVATE shoal_daemon PkgConfig::FUSE3 PkgConfig::SYSTEMD)
 
 shoal_precompile(shoal_fuse <fuse/ops/ops.h>)
 

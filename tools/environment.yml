@@ -24,6 +24,7 @@ dependencies:
   - libfuse3==3.18.2
   - libmicrohttpd==1.0.10
   - libprotobuf==7.35.1
+  - libsystemd0==262  # without headers: see tools/packaging/conda
   - nlohmann_json==3.12.0
   - openssl==3.6.5
   - snappy==1.2.2

@@ -9,10 +9,11 @@
 
 #include "common/base/result.h"
 
+struct sd_bus;
+
 namespace shoal::fuse {
 
-// A D-Bus connection to systemd. It loads libsystemd only when it connects, so Shoal also runs where that is missing.
-// It can't be used after a fork. Not thread-safe.
+// A D-Bus connection to systemd. It can't be used after a fork. Not thread-safe.
 class SystemdBus {
  public:
   using Words = std::vector<std::string>;
@@ -27,7 +28,7 @@ class SystemdBus {
   // Connects to systemd. Returns null if that fails, or this process is not root or not in the mount namespace of a
   // running systemd.
   static std::unique_ptr<SystemdBus> Connect();
-  explicit SystemdBus(void* bus) : bus_(bus) {}
+  explicit SystemdBus(sd_bus* bus) : bus_(bus) {}
   ~SystemdBus();
   SystemdBus(const SystemdBus&) = delete;
   SystemdBus& operator=(const SystemdBus&) = delete;
@@ -51,7 +52,7 @@ class SystemdBus {
   Result<std::string> Call(const char* method, const char* types, Arguments... arguments);
   std::string TextAt(const std::string& object, const std::string& kind, const char* property);
 
-  void* bus_;
+  sd_bus* bus_;
 };
 
 }  // namespace shoal::fuse
