@@ -23,8 +23,7 @@ struct MountInfo {
   char subdir[2048];    // directory of the file system that is mounted ("": its root)
   char key_file[2048];  // of the cluster key
   char config[2048];    // the mount's client configuration, or ""
-  // Below `.snapshots`, `inode` has a meaning only in this mount. These are a client::SnapshotInode; older mounts
-  // leave both 0.
+  // Below `.snapshots`, `inode` has a meaning only in this mount. These are a client::SnapshotInode.
   uint64_t snapshot;
   uint64_t origin_inode;
   // The roots in /proc/PID/mountinfo begin with so many components that are none of the cluster

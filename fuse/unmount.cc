@@ -12,7 +12,6 @@
 #include "fuse/base/channel.h"
 #include "fuse/base/control.h"
 #include "fuse/mount.h"
-#include "fuse/mounting/loss_notes.h"
 #include "fuse/mounting/mount_table.h"
 #include "fuse/proc/files.h"
 #include "fuse/systemd/units.h"
@@ -65,7 +64,6 @@ Status WaitForFlush(const std::string& device, FunctionRef<bool()> stays_mounted
     if (!keeper) break;
     if (left() <= 0s) return Fail(ErrorCode::kTimeout);
     while (const std::optional<Message> said = keeper.Receive(stays ? kLookForWorker : left())) {
-      if (said->word == word::kFailed) told = Status();  // it is from before 0.3.0, and tells only of a failure
       if (said->word != word::kEnded) continue;
       told = DecodeStatus(said->text);
       if (told) continue;
@@ -88,12 +86,11 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   // After `kill -9`, the outcome must not depend on how quickly the keeper dies.
   const bool killed = ParseKillPending(ReadProcStatus(static_cast<uint32_t>(keeper.peer().pid)));
   if (killed || (keeper.peer().uid != 0 && keeper.peer().uid != mount.owner)) keeper = Channel();
-  keeper.Send(word::kWatch);  // now, so that an older keeper refuses it before it ends
+  keeper.Send(word::kWatch);
   MountWatch process(mount.device);
   AbortIfKilled(mount);
   const FileSystemWatch file_system(mount.device);
   const std::vector<MountEntry> before = MountsOf(mount.device);
-  const auto began = std::filesystem::file_time_type::clock::now();
   Status taken = TakeAwayPatiently(mount);
   if (!taken && taken.error().code == ErrorCode::kBusy) {
     std::string users = Describe(UsersOfMount(mount));
@@ -119,8 +116,6 @@ Status Unmount(const std::string& path, const UnmountOptions& options) {
   const auto stays_mounted = [&] { return stays = stays && StaysMounted(file_system, before, mount); };
   Status written = WaitForFlush(mount.device, stays_mounted, keeper, options.timeout);
   if (written && !stays) written = process.WaitForEnd(options.timeout);
-  // An older keeper that is killed ends as silently as one whose worker has stored everything.
-  if (written && !stays && HasLeftLossNote(process.pid(), began)) written = Fail(ErrorCode::kInterrupted);
   if (written) return {};
   const Error& error = written.error();
   const std::string who =

@@ -8,16 +8,11 @@
 #include "fuse/keeper/keeper.h"
 #include "fuse/mount.h"
 #include "fuse/mounting/mount_table.h"
-#include "fuse/systemd/units.h"
 
 namespace shoal::fuse {
 
 Status UpgradeMount(const MountEntry& mount) {
   Channel keeper = Channel::Connect(KeeperAddress(mount.device));
-  if (!keeper && MountWatch(mount.device).connected()) {
-    return Fail(ErrorCode::kNotSupported,
-                "its version of Shoal can't hand a mount over: unmount it and mount it again, this one time");
-  }
   if (!keeper) return Fail(ErrorCode::kNotFound, "its process is dead or runs in a container");
   if (const ucred peer = keeper.peer(); peer.uid != 0 && peer.uid != mount.owner)
     return Fail(ErrorCode::kNotPermitted,
@@ -26,7 +21,6 @@ Status UpgradeMount(const MountEntry& mount) {
   if (!program) return Fail(ErrnoError(errno, "/proc/self/exe"));
   const int descriptors[] = {program.get()};
   TRY(keeper.Ask(word::kUpgrade, kUpgradeTime, descriptors));
-  AdoptMounts(keeper.peer().pid, mount);
   return {};
 }
 

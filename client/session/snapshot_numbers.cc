@@ -43,14 +43,10 @@ InodeId SnapshotNumbers::NumberOf(View view, InodeId real) {
   if (view.snapshot == 0 || !real) return real;
   if (large_.size() < 4 * kMaxPrefixes) return {};
   const Meaning meaning{view, static_cast<uint32_t>(real.value >> 32)};
-  const auto is_given = [this](uint64_t prefix) { return meanings_.contains(static_cast<uint32_t>(prefix)); };
-  // Choose the inode number's upper 32 bits (the prefix) for `meaning`. First look for a prefix that it already has in
-  // the range `large_`: an older release of this program may have served the mount before, and used only that range.
-  uint64_t prefix = Probe(large_, meaning);
-  if (!is_given(prefix) && small_.size() > 0) {
-    const uint64_t small = Probe(small_, meaning);
-    if (is_given(small) || meanings_.size() < small_.size() / 4 * 3) prefix = small;
-  }
+  // Choose the inode number's upper 32 bits (the prefix) for `meaning`.
+  uint64_t prefix = small_.size() > 0 ? Probe(small_, meaning) : 0;
+  if (!meanings_.contains(static_cast<uint32_t>(prefix)) && meanings_.size() >= small_.size() / 4 * 3)
+    prefix = Probe(large_, meaning);
   const bool fresh = meanings_.try_emplace(static_cast<uint32_t>(prefix), meaning).second;
   if (fresh && journal_)
     records_.push_back(journal_->Add(PrefixRecord{prefix, view.snapshot, view.entry.value, meaning.high}));

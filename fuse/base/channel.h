@@ -47,8 +47,7 @@ inline constexpr std::string_view kHold = "hold";        // asks for the Handove
 // kTaken or a hang-up.
 inline constexpr std::string_view kYield = "yield";
 inline constexpr std::string_view kTaken = "taken";
-// Asks the keeper (supervisor process) to send the mount's result (kEnded) even if that is success. Keepers before
-// 0.3.0 answer kFailed.
+// Asks the keeper (supervisor process) to send the mount's result (kEnded) even if that is success.
 inline constexpr std::string_view kWatch = "watch";
 
 inline constexpr std::string_view kOk = "ok";

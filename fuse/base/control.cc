@@ -20,7 +20,7 @@ std::string ClusterName(const std::string& device, const std::string& cluster) {
 }
 
 // When a mount reports to `shoal umount` that data may be lost, this prefix means that the servers have the data but
-// have not synced it. It is readable text, because an older `shoal umount` prints it with the message.
+// have not synced it.
 constexpr std::string_view kUnsynced = "perhaps: ";
 
 // Returns the data-loss error that the mount has sent on the socket `fd` with TellLoss, or success if it has sent none.

@@ -137,7 +137,6 @@ class KernelCaches : public client::Caches {
   Task<void> Expire(InodeId directory, std::vector<std::string> names);
   Duration TimeLeft(InodeId directory) const;
   void InheritNames();
-  Task<void> ExpireInherited();
   Task<DirectoryMoves::Step> PlanMove(uint64_t directory, uint64_t parent, std::string name, Walker walker);
   NotificationPtr BeginProbe(uint64_t directory);
   // Invalidates the inode's attributes and, if `pages_from` is given, its pages from that offset on.
@@ -150,7 +149,6 @@ class KernelCaches : public client::Caches {
   bool names_ = false;  // the mount options allow the kernel to cache names
   bool expiry_works_ = false;
   Duration longest_name_{};
-  SteadyTime inherited_until_{};  // names that the mount's previous process let the kernel cache may last until then
   KernelTraits kernel_;
   uint32_t asker_ = 0, copier_ = 0;  // the threads that sent the last request and the last copy_file_range
   SteadyTime copied_at_{};

@@ -19,9 +19,6 @@ namespace {
 // that is looked up again soon. kWithExpiry is for kernels that can expire names on request; another mount that changes
 // the directory then waits for the timeout only if the directory stays locked. With kWithoutExpiry, it always waits.
 constexpr NameTimeouts kWithoutExpiry{100ms, 1s}, kWithExpiry{100ms, 2s};
-// The dentry timeout that Shoal 0.5.0 and earlier use on kernels with FUSE_NOTIFY_INC_EPOCH. After an upgrade of a
-// running mount, names may still be cached for this long.
-constexpr Duration kOlderTimeout = 15s;
 constexpr size_t kNamesAtOnce = 1000;  // names per batch; the kernel expires this many in a few milliseconds
 
 // Returns the time left until the kernel treats a cached name with the deadline `until` as timed out. The kernel counts
@@ -52,7 +49,6 @@ InodeId LookUpMissing(const std::string& directory, const std::string& name) {
 void KernelCaches::InheritNames() {
   const SteadyTime now = std::chrono::steady_clock::now();
   cached_.Inherit(now + (kernel_.expires_names ? kWithExpiry : kWithoutExpiry).again);
-  if (kernel_.has_epoch) inherited_until_ = now + kOlderTimeout;
 }
 
 // Tests whether the kernel can expire a negative dentry, and sets expiry_works_. Linux 6.19 to 7.1 advertise expiry,
@@ -76,7 +72,6 @@ Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root)
   expiry_works_ = AreDone(calls) && calls.front()->known;
   notifier_.changed().WakeAll();
   if (!expiry_works_) LogInfo("names are cached only briefly, as the kernel has not expired a missing one");
-  else co_await ExpireInherited();
   co_return true;
 }
 
@@ -160,28 +155,13 @@ Task<void> KernelCaches::Expire(InodeId directory, std::vector<std::string> name
   }
 }
 
-Duration KernelCaches::TimeLeft(InodeId directory) const {
-  return LeftInTicks(std::max(cached_.Until(directory), inherited_until_));
-}
+Duration KernelCaches::TimeLeft(InodeId directory) const { return LeftInTicks(cached_.Until(directory)); }
 
 Task<void> KernelCaches::OutwaitNames(InodeId directory) {
   co_await answered_.Await(directory);
   // Wait only for the names that are cached now. Those that the kernel caches later are up to date.
-  const SteadyTime until = std::max(cached_.Until(directory), inherited_until_);
+  const SteadyTime until = cached_.Until(directory);
   while (LeftInTicks(until) > Duration()) co_await fs_.loop().Sleep(1ms + LeftInTicks(until));
-}
-
-// Expires all names that the kernel cached before this process took over the mount. An older release may have given
-// them a much longer timeout. If they stayed cached, another mount that changes their directory while it is locked in
-// our kernel would have to wait for that whole timeout.
-Task<void> KernelCaches::ExpireInherited() {
-  if (inherited_until_ <= std::chrono::steady_clock::now()) co_return;
-  const std::vector<InodeId> directories = cached_.Directories();
-  for (const InodeId directory : directories) {
-    co_await ExpireNames(directory);
-    if (!IsExpiring(directory)) cached_.Unshare(directory);
-  }
-  inherited_until_ = {};
 }
 
 }  // namespace shoal::fuse

@@ -122,11 +122,10 @@ Task<void> MountFs::SyncNames(const client::Cred& cred, InodeId directory) {
   if (!synced) LogWarning("dirsync: inode {}: {}", directory.value, ToString(synced.error()));
 }
 
-// A small number below `.snapshots` may mean another snapshot in the next mount. Large ones keep the generation that
-// older versions have given them.
+// A number below `.snapshots` may mean another snapshot in the next mount, so its generation comes from its meaning.
 uint64_t MountFs::GenerationOf(InodeId inode) const {
   const uint64_t node = NodeOf(inode);
-  if (node != inode.value || node >= uint64_t{1} << 53 || IsLive(inode)) return nodes_.GenerationOf(node);
+  if (node != inode.value || IsLive(inode)) return nodes_.GenerationOf(node);
   const client::SnapshotInode origin = engine_.OriginOf(inode);
   const std::array<uint64_t, 2> meaning = {origin.snapshot, origin.inode.value};
   return Checksum({reinterpret_cast<const char*>(meaning.data()), sizeof meaning}) & INT32_MAX;

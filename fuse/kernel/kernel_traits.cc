@@ -6,7 +6,6 @@ namespace shoal::fuse {
 namespace {
 
 constexpr uint64_t kHasExpireOnly = 1ull << 35;  // FUSE_HAS_EXPIRE_ONLY, which some Debian 12 headers lack
-constexpr uint32_t kEpochMinor = 44;             // Linux 6.16
 // The first FUSE minor version at which the kernel is sure to invalidate cached pages after a direct write. Linux 6.6
 // does so only before the write, so a reader can bring the old bytes back. Linux 7.2 fixes that, but can't be
 // recognized, because it reports the same protocol version as 6.18.
@@ -20,7 +19,6 @@ constexpr uint32_t kCopyRaisesSizeMinor = 36;
 KernelTraits TraitsOf(uint32_t minor, uint64_t flags) {
   const bool expires = (flags & kHasExpireOnly) != 0 && !LEFT_OUT("mount:expiry");
   return {.expires_names = expires,
-          .has_epoch = expires && minor >= kEpochMinor,
           .keeps_overwritten = minor < kDropsOverwrittenMinor,
           .copy_keeps_size = minor < kCopyRaisesSizeMinor};
 }

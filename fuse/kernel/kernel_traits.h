@@ -7,10 +7,7 @@ namespace shoal::fuse {
 
 // The cache-related FUSE features and defects of the running kernel.
 struct KernelTraits {
-  bool expires_names = false;  // the kernel supports FUSE_EXPIRE_ONLY
-  // The kernel supports FUSE_NOTIFY_INC_EPOCH. Older Shoal releases let such a kernel cache names for longer, so a
-  // process that takes a mount over must assume that longer timeout.
-  bool has_epoch = false;
+  bool expires_names = false;      // the kernel supports FUSE_EXPIRE_ONLY
   bool keeps_overwritten = false;  // direct I/O can leave outdated pages in the cache
   bool copy_keeps_size = false;    // copy_file_range does not raise the size that the kernel has for its target
 };

@@ -13,7 +13,8 @@
 namespace shoal::fuse {
 namespace {
 
-// A lower bound on the connection's max_background: the value of mounts that Shoal 0.5.0 or earlier has started.
+// A lower bound on the connection's max_background. The kernel limits an unprivileged mount's to about 330 for each GiB
+// of memory (sanitize_global_limit, fs/fuse/inode.c).
 constexpr uint64_t kLeastBackground = 128;
 constexpr Duration kFullQueuePause = 1ms;
 

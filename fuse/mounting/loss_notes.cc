@@ -14,8 +14,6 @@
 namespace shoal::fuse {
 namespace {
 
-constexpr std::chrono::seconds kCoarseFileTimes{2};
-
 std::filesystem::path AllNotes() {
   const std::filesystem::path log = DefaultMountLog("/", geteuid() == 0);
   return log.empty() ? "" : log.parent_path() / "lost";
@@ -65,15 +63,6 @@ std::vector<std::string> ReadLossNotes(const std::string& cluster) {
   }
   std::ranges::sort(warnings);
   return warnings;
-}
-
-bool HasLeftLossNote(int worker, std::filesystem::file_time_type since) {
-  const std::string ending = fmt::format("-{}", worker);
-  std::error_code gone;
-  for (std::filesystem::recursive_directory_iterator note(AllNotes(), gone); note != end(note); note.increment(gone)) {
-    if (note->path().string().ends_with(ending) && note->last_write_time(gone) >= since - kCoarseFileTimes) return true;
-  }
-  return false;
 }
 
 }  // namespace shoal::fuse

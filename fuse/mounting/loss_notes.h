@@ -30,8 +30,5 @@ class LossNote {
 
 // Returns a warning for each note of lost writes that this user's mounts of `cluster` have left on this machine.
 std::vector<std::string> ReadLossNotes(const std::string& cluster);
-// Returns whether this user's mount process with pid `worker` has left a note of lost writes at or after `since`. A
-// note up to 2 s older counts too, as file times can be coarse.
-bool HasLeftLossNote(int worker, std::filesystem::file_time_type since);
 
 }  // namespace shoal::fuse

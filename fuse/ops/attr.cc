@@ -160,7 +160,7 @@ Op Listxattr(MountFs& fs, Call call, InodeId inode, size_t size) {
 Op Removexattr(MountFs& fs, Call call, InodeId inode, std::string name) {
   call.Arm();
   // The kernel removes security.capability on behalf of any user who writes the file (file_remove_privs() in Linux's
-  // fs/inode.c). An older metaserver lets only root do that, so retry as root. That is safe, because the kernel itself
+  // fs/inode.c). The metaserver may refuse that user, so retry as root. That is safe, because the kernel itself
   // demands CAP_SETFCAP for any other removal.
   Status status = co_await fs.engine().RemoveXattr(call.cred(), inode, name);
   const bool refused =

@@ -67,13 +67,6 @@ class CachedNames {
     const auto found = until_.find(directory);
     return found == until_.end() ? Time() : found->second;
   }
-  // Returns the directories in which the kernel may have cached a name.
-  std::vector<InodeId> Directories() const {
-    std::vector<InodeId> directories;
-    directories.reserve(until_.size());
-    for (const auto& [directory, until] : until_) directories.push_back(directory);
-    return directories;
-  }
   // Removes a name that the kernel has forgotten. Returns whether the name was tracked as possibly cached.
   bool Remove(InodeId directory, const std::string& name) {
     auto it = names_.find(directory);
@@ -119,9 +112,6 @@ class CachedNames {
     names_.erase(it);
     return names;
   }
-  // Ends the ban on caching names in `directory` that Take has started. Call it if the reason for that Take was not
-  // another client's change.
-  void Unshare(InodeId directory) { shared_until_.erase(directory); }
   void Expired(InodeId directory) {
     expiring_.erase(directory);
     until_.erase(directory);

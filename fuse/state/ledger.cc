@@ -12,6 +12,7 @@
 #include <cstring>
 
 #include "common/base/log.h"
+#include "common/rpc/rpc.h"
 
 namespace shoal::fuse {
 namespace {
@@ -19,9 +20,7 @@ namespace {
 constexpr size_t kSegmentBytes = 1 << 20;
 constexpr off_t kFirstTexts = 256, kSecondTexts = kSegmentBytes / 2;
 constexpr uint64_t kLedgerMagic = 0x72656764656c6853;  // "Shledger"
-// Both versions have the same layout. Version 2 only says that a subdirectory is mounted in place of the FUSE root
-// (MountFacts::has_top).
-constexpr uint32_t kLedgerVersion = 1, kLedgerVersionWithTop = 2;
+constexpr uint32_t kLedgerVersion = 3;
 constexpr std::array kFactTexts = {&MountFacts::mountpoint, &MountFacts::subdir, &MountFacts::device,
                                    &MountFacts::cluster,    &MountFacts::init,   &MountFacts::flags,
                                    &MountFacts::key};
@@ -29,7 +28,9 @@ constexpr std::array kFactTexts = {&MountFacts::mountpoint, &MountFacts::subdir,
 struct LedgerHeader {
   uint64_t magic = 0;  // 0 if records could not be saved, so that the ledger is unusable
   uint32_t version = 0;
-  uint32_t shared = 0;
+  // A mount's state is taken over only within one wire version, so no program needs code for the state of another.
+  uint16_t wire_version = 0;
+  uint8_t shared = 0, has_top = 0;
   // The offset in the memfd of the mount's saved strings (kFactTexts). It alternates between two places, so that an
   // update is atomic.
   off_t texts = 0;
@@ -60,11 +61,13 @@ Result<MountFacts> ReadFacts(std::span<const Descriptor> fds) {
   const auto incomplete = [] { return Fail(ErrorCode::kNotSupported, "the mount's saved state is incomplete"); };
   LedgerHeader header;
   if (pread(memory, &header, sizeof header, 0) != sizeof header || header.magic != kLedgerMagic) return incomplete();
-  if (header.version != kLedgerVersion && header.version != kLedgerVersionWithTop)
-    return Fail(ErrorCode::kNotSupported, "the mount's saved state is of a newer version of Shoal");
+  if (header.version != kLedgerVersion || header.wire_version != kWireVersion) {
+    return Fail(ErrorCode::kNotSupported,
+                "this version of Shoal can't take over from the mount's: unmount it, and mount it again");
+  }
   MountFacts facts;
   facts.shared = header.shared != 0;
-  facts.has_top = header.version == kLedgerVersionWithTop;
+  facts.has_top = header.has_top != 0;
   off_t offset = header.texts;
   for (size_t i = 0; i < kFactTexts.size(); ++i) {
     std::string& text = facts.*kFactTexts[i];
@@ -76,8 +79,11 @@ Result<MountFacts> ReadFacts(std::span<const Descriptor> fds) {
 }
 
 void Ledger::WriteFacts(const MountFacts& facts) {
-  LedgerHeader header{
-      .magic = kLedgerMagic, .version = facts.has_top ? kLedgerVersionWithTop : kLedgerVersion, .shared = facts.shared};
+  LedgerHeader header{.magic = kLedgerMagic,
+                      .version = kLedgerVersion,
+                      .wire_version = kWireVersion,
+                      .shared = facts.shared,
+                      .has_top = facts.has_top};
   std::string bytes;
   for (size_t i = 0; i < kFactTexts.size(); ++i) {
     header.sizes[i] = (facts.*kFactTexts[i]).size();

@@ -16,9 +16,8 @@
 
 namespace shoal::fuse {
 
-// The types of the records that a mount keeps in shared memory for its next worker process. Other versions of this
-// program read the records, so a change to a kind or its body needs a new ledger version, and code that still reads the
-// old one.
+// The types of the records that a mount keeps in shared memory for its next worker process. Other builds of one wire
+// version read the records, so a change to a kind or its body that they would misread needs a new wire version.
 enum class RecordKind : uint32_t {
   kFree = 0,
   kNode = 1,        // a FUSE node id that the kernel holds, with its inode and lookup count (see Nodes)

@@ -184,20 +184,6 @@ void ForgetOrder(const std::string& mountpoint) {
   if (bus && bus->Text(MountUnitOf(mountpoint), "Unit", "FragmentPath").empty()) RemoveDropIn(mountpoint);
 }
 
-void AdoptMounts(pid_t keeper, const MountEntry& mount) {
-  const auto bus = SystemdBus::Connect();
-  if (!bus || mount.owner != 0 || keeper == 0) return;
-  const std::string unit = bus->UnitOf(keeper);
-  if (unit.empty() || IsSystemService(unit) || unit.starts_with(kScopePrefix)) return;
-  std::error_code hidden;
-  if (!std::filesystem::equivalent("/proc/self/ns/mnt", fmt::format("/proc/{}/ns/mnt", keeper), hidden)) return;
-  MoveToScope(keeper, mount.mountpoint);
-  const std::vector<MountEntry> mounts = MountsOf(mount.device);
-  // Write all drop-ins first, so that one reload covers them.
-  for (const MountEntry& one : mounts) PrepareOrder(one.mountpoint);
-  for (const MountEntry& one : mounts) ApplyOrder(one.mountpoint);
-}
-
 void RetryMountUnit(const std::string& mountpoint) {
   const auto bus = SystemdBus::Connect();
   if (!bus) return;

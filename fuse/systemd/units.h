@@ -37,10 +37,6 @@ void ApplyOrder(const std::string& mountpoint);
 // there.
 void ForgetOrder(const std::string& mountpoint);
 
-// Sets up the systemd shutdown order (MoveToScope, ApplyOrder) for the mounts of the supervisor process `keeper`, which
-// an older release started without that order.
-void AdoptMounts(pid_t keeper, const MountEntry& mount);
-
 // Has systemd start the mount's unit again when its current attempt has ended, unless somebody stops the unit.
 void RetryMountUnit(const std::string& mountpoint);
 

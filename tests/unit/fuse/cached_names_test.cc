@@ -28,7 +28,7 @@ TEST(CachedNames, AreLentForLongerWhenTheKernelSoonAsksAgain) {
   EXPECT_EQ(names.Until(kOther), kStart + 1200ms);
   EXPECT_EQ(names.Add(kOne, "b", kStart + 1h, kTimeouts), 100ms);
   names.Expired(kOther);
-  EXPECT_EQ(names.Directories(), std::vector{kOne});
+  EXPECT_EQ(names.Until(kOther), CachedNames::Time());
 }
 
 TEST(CachedNames, AreTakenWithTheirDirectory) {

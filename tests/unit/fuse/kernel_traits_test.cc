@@ -11,8 +11,6 @@ constexpr uint64_t kOffersExpiry = 1ull << 35;
 TEST(KernelTraits, NamesAreTakenBackByWhatTheKernelOffers) {
   EXPECT_FALSE(TraitsOf(38, 0).expires_names);
   EXPECT_TRUE(TraitsOf(36, kOffersExpiry).expires_names) << "a backport";
-  EXPECT_FALSE(TraitsOf(41, kOffersExpiry).has_epoch);
-  EXPECT_TRUE(TraitsOf(44, kOffersExpiry).has_epoch);
 }
 
 TEST(KernelTraits, TheMountRaisesTheSizeAfterACopyWhereTheKernelMayNot) {

@@ -79,5 +79,13 @@ TEST(LedgerTest, AnUnknownVersionIsRefused) {
   EXPECT_FALSE(FactsOf(ledger));
 }
 
+TEST(LedgerTest, AnotherWireVersionIsRefused) {
+  Ledger ledger(NewMemory());
+  ledger.WriteFacts(MountFacts());
+  ASSERT_TRUE(FactsOf(ledger));
+  ASSERT_EQ(pwrite(ledger.fd(), "\x7f", 1, 12), 1);
+  EXPECT_FALSE(FactsOf(ledger));
+}
+
 }  // namespace
 }  // namespace shoal::fuse
