@@ -1,5 +1,5 @@
 # Builds the JNI library of Shoal's jar, if a JDK is installed. The script client/java/native collects it for the jar.
-find_program(SHOAL_JAVAC javac HINTS $ENV{JAVA_HOME}/bin)
+find_program(SHOAL_JAVAC javac HINTS ENV JAVA_HOME PATH_SUFFIXES bin)
 if(SHOAL_JAVAC)
   file(REAL_PATH ${SHOAL_JAVAC} jdk)
   string(REGEX REPLACE "/bin/[^/]*$" "" jdk ${jdk})

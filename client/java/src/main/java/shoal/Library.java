@@ -9,6 +9,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /** Loads the native library: the file that the system property shoal.library names, or else the one in the jar. */
+@SuppressWarnings("restricted") // System.load: programs allow it with --enable-native-access
 final class Library {
     private static final String FILE = "libshoal_jni.so";
 

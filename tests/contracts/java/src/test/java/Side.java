@@ -51,8 +51,8 @@ final class Side implements Closeable {
      * Shoal may throw a more specific one.
      */
     static boolean same(Object wanted, Object got) {
-        if (Runtime.version().feature() > 17 && wanted instanceof IOException && got instanceof NotDirectoryException) {
-            return true; // after Java 17, the JDK throws other exceptions for a path that leads through a regular file
+        if (wanted instanceof IOException && got instanceof NotDirectoryException) {
+            return true; // the JDK throws other exceptions for a path that leads through a regular file
         }
         if (wanted instanceof Exception) {
             return wanted.getClass() == got.getClass() || PLAIN.contains(wanted.getClass()) && FINER.contains(got.getClass());
