@@ -3,7 +3,6 @@
 PEP 517 and 660; the format is https://packaging.python.org/specifications/binary-distribution-format/. libshoal is that
 of $SHOAL_LIBRARY, else of this checkout's build, else the installed one, else it is built now, which takes minutes.
 """
-from __future__ import annotations
 
 import base64
 import hashlib
@@ -15,11 +14,12 @@ import subprocess
 import tempfile
 import zipfile
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 BUILD = ROOT / "build"
+OLDEST_PYTHON = "3.15"
 
 
 def _run(*command: object) -> str:
@@ -60,6 +60,7 @@ def _pack(directory: str, files: dict[str, bytes]) -> str:
     glibc = os.environ.get("SHOAL_GLIBC", platform.libc_ver()[1]).replace(".", "_")
     tag = f"py3-none-manylinux_{glibc}_{platform.machine()}"
     metadata = (HERE / "METADATA.in").read_text().replace("@CPACK_PACKAGE_VERSION@", version)
+    metadata = metadata.replace("@OLDEST_PYTHON@", OLDEST_PYTHON)
     files[f"{name}.dist-info/METADATA"] = metadata.encode()
     files[f"{name}.dist-info/entry_points.txt"] = (HERE / "entry_points.txt").read_bytes()
     files[f"{name}.dist-info/WHEEL"] = (
@@ -74,15 +75,15 @@ def _pack(directory: str, files: dict[str, bytes]) -> str:
     return f"{name}-{tag}.whl"
 
 
-def get_requires_for_build_wheel(config_settings: Optional[dict[str, Any]] = None) -> list[str]:
+def get_requires_for_build_wheel(config_settings: dict[str, Any] | None = None) -> list[str]:
     return [] if shutil.which("patchelf") else ["patchelf"]
 
 
 get_requires_for_build_editable = get_requires_for_build_wheel
 
 
-def build_wheel(wheel_directory: str, config_settings: Optional[dict[str, Any]] = None,
-                metadata_directory: Optional[str] = None) -> str:
+def build_wheel(wheel_directory: str, config_settings: dict[str, Any] | None = None,
+                metadata_directory: str | None = None) -> str:
     package = HERE / "shoal"
     files = {f"shoal/{path.name}": path.read_bytes() for path in [*sorted(package.glob("*.py")), package / "py.typed"]}
     with tempfile.TemporaryDirectory() as place:
@@ -93,8 +94,8 @@ def build_wheel(wheel_directory: str, config_settings: Optional[dict[str, Any]] 
     return _pack(wheel_directory, files)
 
 
-def build_editable(wheel_directory: str, config_settings: Optional[dict[str, Any]] = None,
-                   metadata_directory: Optional[str] = None) -> str:
+def build_editable(wheel_directory: str, config_settings: dict[str, Any] | None = None,
+                   metadata_directory: str | None = None) -> str:
     """Builds a wheel that points at this source tree, and copies the native libraries into that tree."""
     shutil.rmtree(HERE / "shoal" / "lib", ignore_errors=True)
     _bundle(HERE / "shoal" / "lib")

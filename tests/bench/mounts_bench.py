@@ -134,4 +134,5 @@ def main():
 
 
 if __name__ == "__main__":
+    multiprocessing.set_start_method("fork")  # as tools/bench does
     sys.exit(main())

@@ -155,4 +155,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    multiprocessing.set_start_method("fork")  # as tools/bench does
     main()

@@ -122,6 +122,7 @@ set(CPACK_DEBIAN_DEV_PACKAGE_SECTION libdevel)
 set(CPACK_DEBIAN_DEV_PACKAGE_CONTROL_EXTRA ${preinst})
 # The Python package as pip would install it, but with the library of shoal-client.
 set(python ${CMAKE_SOURCE_DIR}/client/python)
+set(OLDEST_PYTHON 3.11)  # older than the wheel's, as this package is for Debian 12's own Python
 configure_file(${python}/METADATA.in ${CMAKE_CURRENT_BINARY_DIR}/python/METADATA @ONLY)
 install(DIRECTORY ${python}/shoal DESTINATION lib/python3/dist-packages COMPONENT python
   FILES_MATCHING PATTERN *.py PATTERN py.typed PATTERN lib EXCLUDE PATTERN __pycache__ EXCLUDE)
@@ -130,7 +131,7 @@ install(FILES ${CMAKE_CURRENT_BINARY_DIR}/python/METADATA ${python}/entry_points
 set(CPACK_DEBIAN_PYTHON_PACKAGE_NAME python3-shoal)
 set(CPACK_DEBIAN_PYTHON_PACKAGE_SECTION python)
 set(CPACK_DEBIAN_PYTHON_PACKAGE_ARCHITECTURE all)
-set(CPACK_DEBIAN_PYTHON_PACKAGE_DEPENDS "python3 (>= 3.9), shoal-client (= ${CPACK_PACKAGE_VERSION})")
+set(CPACK_DEBIAN_PYTHON_PACKAGE_DEPENDS "python3 (>= ${OLDEST_PYTHON}), shoal-client (= ${CPACK_PACKAGE_VERSION})")
 set(CPACK_DEBIAN_PYTHON_PACKAGE_SUGGESTS python3-fsspec)
 set(CPACK_DEBIAN_PYTHON_PACKAGE_CONTROL_EXTRA ${preinst} ${CMAKE_CURRENT_SOURCE_DIR}/debian/python/postinst ${CMAKE_CURRENT_SOURCE_DIR}/debian/python/prerm)
 
