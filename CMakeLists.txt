@@ -1,7 +1,16 @@
-cmake_minimum_required(VERSION 3.25)
+set(newer_tools "Install it, or run tools/toolchain as root, which installs it from conda-forge. Then delete the build directory.")
+if(CMAKE_VERSION VERSION_LESS 4.4)
+  message(FATAL_ERROR "Shoal needs CMake 4.4 or later, and this is ${CMAKE_VERSION}. ${newer_tools}")
+endif()
+cmake_minimum_required(VERSION 4.4)
 project(shoal VERSION 0.6.0 LANGUAGES CXX)  # the number of the release; tools/version adds the commit
 # In another project (FetchContent, add_subdirectory) it is the library shoal::shoal and nothing else: only what that needs is
 # looked for and built, and flags are the other project's.
+
+# tests/platforms/arm64.sh has only Debian's older cross-compiler.
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16 AND NOT CMAKE_CROSSCOMPILING)
+  message(FATAL_ERROR "Shoal needs GCC 16 or later, and ${CMAKE_CXX_COMPILER} is ${CMAKE_CXX_COMPILER_VERSION}. ${newer_tools}")
+endif()
 
 set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
@@ -43,7 +52,7 @@ if(PROJECT_IS_TOP_LEVEL)
   if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
     # Switched off below are warnings of g++'s own; libstdc++ 12's stable_sort calls what it deprecates.
     add_compile_options(-Wno-unknown-warning-option -Wno-deprecated-declarations)
-  elseif(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 14)
+  else()
     add_compile_options(-Wno-maybe-uninitialized)  # it suspects results that wait in a coroutine's frame
   endif()
   if(SHOAL_SANITIZER STREQUAL "address")
@@ -62,12 +71,11 @@ if(SHOAL_UNITY)
 endif()
 if(SHOAL_SANITIZER)
   set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O1 -g1")  # builds in half the time
-  add_compile_options(-Wno-maybe-uninitialized)  # g++ 12 sees ghosts behind a sanitizer's instructions
 endif()
 include_directories(${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR})
 
 # shoal_precompile(TARGET HEADER...): what nearly all its sources include is compiled once, which takes more than half off a
-# build. g++ 12 then warns of what the standard library itself does with short strings.
+# build. g++ then warns of what the standard library itself does with short strings.
 function(shoal_precompile target)
   target_precompile_headers(${target} PRIVATE ${ARGN})
   shoal_quiet_precompiled(${target})

@@ -1,8 +1,9 @@
 # Builds Shoal's container image: podman build -t shoal .
 # tools/image makes an image with the same contents without a container engine.
 FROM debian:12 AS build
+COPY --from=docker.io/mambaorg/micromamba:2 /bin/micromamba /usr/local/bin
 COPY . /shoal
-RUN /shoal/tools/need python && /shoal/tools/package --debian /packages
+RUN /shoal/tools/need python && /shoal/tools/toolchain compiler && /shoal/tools/package --debian /packages
 RUN /shoal/client/csi/build /shoal/build /driver/bin/shoal-csi && \
     /shoal/tools/packaging/go-licences /shoal/client/csi /driver/share/doc/shoal-csi
 

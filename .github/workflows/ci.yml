@@ -26,6 +26,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
+      - uses: mamba-org/setup-micromamba@v2
+      - run: tools/toolchain
       - run: .ci/run
 
   # These suites take too long for every commit, so they run only at night or when started by hand.
@@ -43,9 +45,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
-      # Limit address randomization to 28 bits: with more, the sanitizers of g++ 12 crash.
-      - run: echo 28 >/proc/sys/vm/mmap_rnd_bits
       - uses: mamba-org/setup-micromamba@v2
+      - run: tools/toolchain
       - run: tools/test ${{ matrix.suite }}
 
   package:
@@ -58,6 +59,7 @@ jobs:
         with:
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
+      - run: tools/toolchain
       - run: tools/release
       - uses: actions/upload-artifact@v4
         with:

@@ -28,7 +28,7 @@ shoal_test(tenants_test SOURCES admin/tenants_test.cc LIBS shoal_cluster_test LA
 shoal_test(refusals_test SOURCES admin/refusals_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 120)
 shoal_test(integrity_test SOURCES failures/integrity_test.cc LIBS shoal_cluster_test shoal_chunkserver LABELS cluster TIMEOUT 600)
 shoal_test(scrub_test SOURCES admin/scrub_test.cc LIBS shoal_cluster_test shoal_chunkserver LABELS cluster TIMEOUT 400)
-shoal_test(real_input_test SOURCES mount/real_input_test.cc LIBS shoal_cluster_test SQLite::SQLite3 LABELS cluster TIMEOUT 900)
+shoal_test(real_input_test SOURCES mount/real_input_test.cc LIBS shoal_cluster_test SQLite3::SQLite3 LABELS cluster TIMEOUT 900)
 shoal_test(see_test SOURCES admin/see_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 400)
 shoal_test(web_test SOURCES admin/web_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 if(SHOAL_LONG)  # the simulator has these faults, but measures no real stalls
@@ -86,7 +86,7 @@ shoal_test(overlay_test SOURCES mount/overlay_test.cc LIBS shoal_cluster_test LA
 shoal_test(shared_mounts_test SOURCES mount/shared_mounts_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 200)
 add_dependencies(shared_mounts_test mount.fuse.shoal)
 shoal_test(file_ends_test SOURCES mount/file_ends_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
-shoal_test(together_test SOURCES mount/together_test.cc LIBS shoal_cluster_test SQLite::SQLite3 LABELS cluster TIMEOUT 300)
+shoal_test(together_test SOURCES mount/together_test.cc LIBS shoal_cluster_test SQLite3::SQLite3 LABELS cluster TIMEOUT 300)
 shoal_test(alike_test SOURCES mount/alike_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 shoal_test(turns_test SOURCES mount/turns_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 shoal_test(applications_test SOURCES mount/applications_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)

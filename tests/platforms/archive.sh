@@ -26,9 +26,9 @@ END
 
 in_system "$system" >/dev/null <<'END'
 apt-get update
-DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends systemd python3-boto3 python3-pip \
-	openjdk-17-jre-headless
+DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends systemd python3-boto3
 END
+add_toolchain "$system" python java
 cat >Hello.java <<'END'
 public class Hello {
     public static void main(String[] unused) throws Exception {
@@ -36,7 +36,7 @@ public class Hello {
     }
 }
 END
-javac --release 17 -d "$system/srv" Hello.java
+javac --release 25 -d "$system/srv" Hello.java
 
 echo "== installed, with the wheel and the jar"
 in_system "$system" --net <<'END'
@@ -58,10 +58,10 @@ done
 mount -t fuse.shoal 127.0.0.1:/ /mnt
 python3 -c 'import urllib.request
 for port in 7601, 7611: assert b"shoal_" in urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics").read()'
-pip install --quiet --no-index /srv/*.whl
+python3 -m pip install --quiet --no-index /srv/*.whl
 python3 -c 'import shoal
 with shoal.FileSystem().open("/python", "w") as file: file.write("python")'
-java -cp '/srv:/srv/*' Hello
+java --enable-native-access=ALL-UNNAMED -cp '/srv:/srv/*' Hello
 [ "$(cat /mnt/python /mnt/java)" = pythonjava ]
 shoal umount /mnt
 END
@@ -73,7 +73,7 @@ ls /etc/shoal/s3.env /opt/shoal-*/share/doc/shoal-s3/modules/go/LICENSE
 grep -x ExecStart=/usr/local/bin/shoal-s3 /etc/systemd/system/shoal-s3.service
 cd /tmp
 shoal dev start --s3 --json >started
-python3 -c 'import boto3, json
+/usr/bin/python3 -c 'import boto3, json
 told = json.load(open("started"))["s3"]
 s3 = boto3.client("s3", "us-east-1", endpoint_url=told["endpoint"], aws_access_key_id=told["access_key"],
                   aws_secret_access_key=told["secret_key"])

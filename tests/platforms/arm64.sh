@@ -49,10 +49,11 @@ native_turn() {
 
 if [ ! -d "$system" ]; then
 	libraries=$(sed -n '/^\[build\]/,/^$/{/^lib\(asio\|cli11\)/b; s/^lib.*/&:arm64/p}' "$root/tools/packages" | paste -sd,)
-	make_system "$system" bookworm "g++-aarch64-linux-gnu,cmake,ninja-build,protobuf-compiler,qemu-user-static,git,fuse3,\
+	make_system "$system" bookworm "g++-aarch64-linux-gnu,ninja-build,protobuf-compiler,qemu-user-static,git,fuse3,\
 python3,libasio-dev,libcli11-dev,nlohmann-json3-dev,pkgconf:arm64,libgtest-dev:arm64,libsqlite3-dev:arm64,\
 etcd-server:arm64,$libraries" --architectures amd64,arm64
 fi
+add_toolchain "$system" compiler  # for CMake
 check_out "$system/srv/shoal"
 emulated <<'END'
 PKG_CONFIG=aarch64-linux-gnu-pkg-config cmake --preset release -DSHOAL_WERROR=ON -DCMAKE_SYSTEM_NAME=Linux \

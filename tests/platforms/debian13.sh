@@ -5,6 +5,7 @@ set -euo pipefail
 . "$(dirname "$0")/system.sh"
 
 [ -d "$1/system" ] || make_system "$1/system" trixie git
+add_toolchain "$1/system"
 check_out "$1/system/srv/shoal"
 in_system "$1/system" <<'END'
 cd /srv/shoal

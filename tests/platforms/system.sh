@@ -4,7 +4,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 # make_system DIR RELEASE PACKAGE,... [OPTION OF MMDEBSTRAP...]: installs a minimal Debian with these packages in DIR.
 make_system() {
 	mkdir -p "$1"
-	mmdebstrap --quiet --variant apt --include "mount,$3" "${@:4}" "$2" "$1"
+	mmdebstrap --quiet --variant apt --include "ca-certificates,mount,$3" "${@:4}" "$2" "$1"
 	ln -sf ../proc/self/mounts "$1/etc/mtab"  # fusermount3 needs this link, which is normally created at boot
 	# The FUSE device, with the mode that udev gives it. in_system mounts it over /dev/fuse, since the host's device
 	# may be for root only.
@@ -23,6 +23,15 @@ in_system() {
 		env -i ${SHOAL_PROCESSORS:+SHOAL_PROCESSORS=$SHOAL_PROCESSORS} \
 			PIP_CERT=/etc/ssl/certs/ca-certificates.crt \
 			HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin bash -ec "$1"; exit' "$1" "$(cat)"
+}
+
+# add_toolchain DIR PART...: runs tools/toolchain in the system DIR, with this machine's micromamba.
+add_toolchain() {
+	"$root/tools/packaging/missing" micromamba
+	install -D "$(command -v micromamba)" "$1/usr/local/bin/micromamba"
+	install -D "$root/tools/toolchain" "$1/srv/tools/toolchain"
+	install -D "$root/tools/packaging/missing" "$1/srv/tools/packaging/missing"
+	in_system "$1" <<<"/srv/tools/toolchain ${*:2}"
 }
 
 # check_out DIR: makes DIR a git checkout of this repository's HEAD, without any uncommitted changes.

@@ -92,7 +92,7 @@ NEEDS = {
     "pytest": _packages("test", "pytest", "pytest-3"),
     "etcd": _packages("test", "etcd", "etcd"),
     "web": _packages("web", "Chromium", "chromium"),
-    "java": _packages("java", "a JDK and Maven", "javac", "mvn"),
+    "java": Need("a JDK and Maven", "run 'tools/toolchain java' as root", lambda: _has("javac", "mvn")),
     "full": _packages("full", "the full tier's programs", "ganesha.nfsd", "lintian", "mkfs.xfs", "setfattr", "smbd"),
     "nspawn": _packages("full", "systemd-nspawn", "systemd-nspawn"),
     **{f"linux-{version}": _kernel(version) for version in ALL_KERNELS},

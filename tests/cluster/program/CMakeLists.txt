@@ -1,5 +1,5 @@
 # A small real program, built by real_input_test inside a mount: counts the words of files.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(words LANGUAGES CXX)
 set(CMAKE_CXX_STANDARD 20)
 add_library(counter STATIC counter.cc)
