@@ -36,6 +36,14 @@ ALLOWED = {  # for each errno, the lowest level of harm at which a call may fail
 }
 
 
+class Sight(enum.StrEnum):
+    """What a mount can learn about its callers from /proc."""
+
+    ALL = "all"
+    NO_CALLS = "no-calls"  # all but /proc/PID/syscall, like an ordinary user's mount under Yama
+    NOTHING = "nothing"  # the mount has its own pid namespace, so the kernel does not even name the caller
+
+
 class Flag(enum.IntEnum):
     OVER = 0
     FAILED = 1  # a call has failed, in a way that the fault allows
@@ -50,10 +58,12 @@ class Round:
 
     `numbers` and `flags` are in memory that all the round's processes share, so they survive if one is killed.
     `folders` has the path of the same directory on each mount. It belongs to `user`, who runs the workload.
+    `sights` has the sight of each mount.
     """
 
-    def __init__(self, folders: list[pathlib.Path], user: int, victim: int, harm: Harm, seed: str) -> None:
-        self.folders, self.user, self.victim, self.harm, self.seed = folders, user, victim, harm, seed
+    def __init__(self, sights: list[Sight], user: int, victim: int, harm: Harm, seed: str) -> None:
+        self.sights, self.user, self.victim, self.harm, self.seed = sights, user, victim, harm, seed
+        self.folders: list[pathlib.Path] = []
         self.numbers = memoryview(mmap.mmap(-1, 1 << 20)).cast("q")
         self.flags = mmap.mmap(-1, len(Flag))
         # Whether actors must fsync a change before they record it as confirmed, since the fault may lose unsynced data.
@@ -93,7 +103,7 @@ class Actor:
     def __init__(self, round: Round, number: int, mount: int) -> None:
         self.round, self.number, self.mount = round, number, mount
         self.folder, self.numbers, self.harm = round.folders[mount], round.numbers, round.harm_to(mount)
-        self.random = round.chance(number)
+        self.random, self.sight = round.chance(number), round.sights[mount]
         self.sees_all = self.harm < Harm.LEASES
         self.has_rested = self.has_lost_mount = False
 
@@ -140,6 +150,12 @@ class Actor:
         if self.round.syncs:
             os.fsync(fd)
 
+    def settle_names(self, directory: object) -> None:
+        """Like settle, for the names in a directory."""
+        if self.round.syncs:
+            with self.open(directory, os.O_RDONLY) as fd:
+                os.fsync(fd)
+
 
 class File(int):
     """A file descriptor that is closed at the end of a `with` block."""
@@ -172,6 +188,8 @@ class Workload(NamedTuple):
     is_public: bool = False  # its folder is in the world-writable directory, not in a user's private home
     begins_as_root: bool = False  # its actors start as root, so that they can mount, or act as either user
     aims: bool = False  # its actors call Actor.expose, and half of the faults wait for that call
+    # Whether the actors have done enough to meet a rare race. On a slow machine, the round waits a while for that.
+    has_enough: Callable[[Round], bool] = lambda _: True
 
 
 MOUNTS = 4

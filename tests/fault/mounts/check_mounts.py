@@ -4,7 +4,8 @@
 In each round, one of two ordinary users runs a workload, mostly in a private home directory, while one fault strikes.
 Meanwhile the other user checks that untouched files keep their paths. Every call must return, and may fail only with an
 errno that the fault allows. Synced data must survive, a sync must leave nothing unsynced, and no lock may outlive its
-holder. The seed chooses the rounds, the cluster's configuration and the mounts' keys, but not how the calls interleave.
+holder. The seed chooses the rounds, the cluster's configuration, and the mounts' keys and sight of their callers,
+but not how the calls interleave. left_out.py has the few cases that no mount can get right.
 Without root, the current user plays both users.
 Exit status: 0 no finding, 1 a finding. --without-drops reverses the two.
 """
@@ -20,7 +21,10 @@ from collections.abc import Iterator
 
 sys.dont_write_bytecode = True
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2]))
+import append_races  # noqa: E402
+import claim_races  # noqa: E402
 import data_work  # noqa: E402
+import lock_races  # noqa: E402
 import locked_work  # noqa: E402
 import mapped_work  # noqa: E402
 import meetings  # noqa: E402
@@ -29,7 +33,8 @@ import place_work  # noqa: E402
 import replace_work  # noqa: E402
 import rights_work  # noqa: E402
 import sync_work  # noqa: E402
-from actor import MOUNTS  # noqa: E402
+from actor import MOUNTS, Sight  # noqa: E402
+from confinement import SIGHTS, share_mounts  # noqa: E402
 from play import Play  # noqa: E402
 from scene import Scene  # noqa: E402
 from strikes import FAULTS  # noqa: E402
@@ -38,7 +43,8 @@ from support.mutation import mutated  # noqa: E402
 from support.user_site import KEYS  # noqa: E402
 
 MODULES = (meetings, data_work, mapped_work, locked_work, sync_work, name_work, place_work, replace_work, rights_work)
-WORKLOADS = {name: workload for module in MODULES for name, workload in module.WORKLOADS.items()}
+RACES = (lock_races, append_races, claim_races)
+WORKLOADS = {name: workload for module in MODULES + RACES for name, workload in module.WORKLOADS.items()}
 
 
 def shuffled(chance: random.Random, names: list[str]) -> Iterator[str]:
@@ -61,7 +67,7 @@ def check(options: argparse.Namespace) -> collections.Counter[str]:
         return is_done or (bool(found) and not options.go_on)
 
     while not is_over():  # start a new cluster after each finding, since that may have left a mount hanging
-        with Scene(chance, options.programs, standbys, options.key, environment) as scene:
+        with Scene(chance, options.programs, standbys, options.key, options.sights, environment) as scene:
             print(f"== {'three metaservers' if standbys else 'one metaserver'}; mounts: {'; '.join(scene.told)}")
             while not is_over():
                 workload = next(workloads)
@@ -95,6 +101,8 @@ def main() -> int:
     parser.add_argument("--faults", nargs="+", choices=list(FAULTS), default=list(FAULTS))
     parser.add_argument("--standbys", action=argparse.BooleanOptionalAction, help="default: by the seed")
     parser.add_argument("--key", choices=KEYS, default="", help="of all mounts; default: each draws one")
+    parser.add_argument("--sights", nargs="+", type=Sight, choices=list(SIGHTS), default=list(SIGHTS),
+                        help="what mounts can learn from /proc; each draws one")
     parser.add_argument("--programs", type=pathlib.Path, default=PROGRAMS, help="such as those of a release")
     parser.add_argument("--go-on", action="store_true", help="after a finding, with a new cluster")
     parser.add_argument("--without-drops", action="store_true", help="break the mounts: then it must find something")
@@ -102,6 +110,8 @@ def main() -> int:
     # line-buffered, so that a forked child inherits no unwritten output.
     sys.stdout = open(sys.stdout.fileno(), "w", buffering=1, closefd=False)
     os.umask(0o022)
+    if Sight.NOTHING in options.sights:
+        share_mounts()
     print(f"== seed {options.seed}")
     return int(bool(check(options)) != options.without_drops)
 

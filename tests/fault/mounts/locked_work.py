@@ -7,51 +7,22 @@ import mmap
 import os
 import signal
 import sqlite3
-import struct
 import time
-from collections.abc import Callable
 
-from actor import MOUNTS, WORD, Actor, Flag, Harm, Round, Workload, make, record
+import left_out
+from actor import MOUNTS, WORD, Actor, Harm, Round, Workload, make, record
+from lock_races import KINDS
+from processes import in_child
 from support import wal
 
 ACTORS = 2 * MOUNTS
 AT_AN_UNLOCK = ("kill", "evict", "stall-session", "crash")
 
-
-def in_child(actor: Actor, work: Callable[[], object]) -> None:
-    """Runs `work` in a child process, and asserts that it has ended in an allowed way.
-
-    A child is needed since `work` may kill itself, or get SIGBUS if a fault loses its writes to a mapping.
-    """
-    reading, writing = os.pipe()
-    if not (child := os.fork()):
-        try:
-            actor.attempt(work)
-        except Exception as error:
-            os.write(writing, f"{type(error).__name__}: {error}".encode())
-        os._exit(0)
-    os.close(writing)
-    with open(reading, "rb") as complaints:
-        complaint = complaints.read().decode()
-    end = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
-    assert not complaint, complaint
-    assert end in (0, -signal.SIGKILL) or (end == -signal.SIGBUS and actor.harm), f"a program has ended with {end}"
-    if end == -signal.SIGBUS:
-        actor.round.flags[Flag.FAILED] = 1
-    os.statvfs(actor.folder)  # fails once the mount is dead
-
-
 # ---- a memory-mapped counter for each kind of lock ----
 # Shared numbers[N] is 1 once actor N is ready. numbers[8 + 8 * C + N] is the last confirmed value that actor N has
 # given counter C.
 
-
-def ofd_lock(fd: int, operation: int) -> None:
-    kind = {fcntl.LOCK_EX: fcntl.F_WRLCK, fcntl.LOCK_SH: fcntl.F_RDLCK, fcntl.LOCK_UN: fcntl.F_UNLCK}[operation]
-    fcntl.fcntl(fd, fcntl.F_OFD_SETLKW, struct.pack("hhqqi4x", kind, 0, 0, 0, 0))
-
-
-LOCKS: tuple[Callable[[int, int], object], ...] = (fcntl.lockf, ofd_lock, fcntl.flock)
+LOCKS = tuple(KINDS.values())
 
 
 def counted(round: Round, which: int) -> int:
@@ -130,7 +101,7 @@ def commit(actor: Actor, db: sqlite3.Connection, counts: bool) -> None:
     # (docs/reference/posix.md). So check that the mount is alive before recording the commit.
     if actor.harm == Harm.MOUNT:
         os.statvfs(actor.folder)
-    if counts:
+    if counts and not left_out.lost_commit(actor):
         actor.numbers[actor.number] = number + 1
 
 

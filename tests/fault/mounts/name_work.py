@@ -1,4 +1,4 @@
-"""Workloads in which programs on several mounts create, rename and list the same names."""
+"""Workloads in which programs on several mounts rename and list the same names."""
 
 import contextlib
 import os
@@ -7,78 +7,9 @@ import shutil
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable
 
 from actor import MOUNTS, Actor, Flag, Harm, Round, Workload, make
 from support.user_site import HOMES
-
-# ---- all actors race to claim each job, and only one may win ----
-# Shared numbers[0]: how many jobs are ready. numbers[4 * JOB + N + 1]: whether actor N has won or lost that job.
-
-# OFFERED is the state of the actor that has created the job, until it has tried to claim the job itself.
-WON, LOST, OFFERED = 1, 2, 3
-CLAIMS: list[Callable[[pathlib.Path, int], object]] = [
-    lambda at, _: (at / "job").rename(at / "claimed"),
-    lambda at, who: (at / "job").rename(at / f"claimed-by-{who}"),
-    lambda at, _: os.link(at / "job", at / "lock"),
-    lambda at, _: (at / "lock").mkdir(),
-    lambda at, _: (at / "lock").touch(exist_ok=False),
-    lambda at, _: (at / "job").unlink(),
-]
-
-
-def sync_names(actor: Actor, name: object) -> None:
-    with actor.open(name, os.O_RDONLY) as fd:
-        actor.settle(fd)
-
-
-def claim(actor: Actor) -> None:
-    """The actor on the faulty mount creates jobs, and all actors try to claim them.
-
-    For every second job, the others wait, so that the creator claims it first, and its mount can answer that claim
-    without waiting for the metaserver.
-    """
-
-    def try_job(job: int) -> None:
-        outcome = LOST
-        with contextlib.suppress(FileNotFoundError, FileExistsError):
-            CLAIMS[job // 2 % len(CLAIMS)](actor.folder / str(job), actor.number)
-            outcome = WON
-        sync_names(actor, job)
-        actor.numbers[MOUNTS * job + actor.number + 1] = outcome
-
-    def offer(job: int) -> None:
-        (actor.folder / str(job)).mkdir()
-        (actor.folder / f"{job}/job").touch()
-        sync_names(actor, job)
-        actor.numbers[MOUNTS * job + actor.number + 1] = OFFERED
-        actor.numbers[0] = job + 1
-        if job % 2:
-            time.sleep(0.03)
-        try_job(job)
-
-    def chase(job: int) -> None:
-        while actor.numbers[0] <= job and actor.round.is_running():
-            time.sleep(0.0002)
-        patience = time.monotonic() + 0.5
-        while job % 2 and actor.numbers[0] == job + 1 and time.monotonic() < patience:
-            time.sleep(0.0002)
-        if actor.numbers[MOUNTS * job + actor.round.victim + 1]:  # skip a job whose creation a crash has made fail
-            try_job(job)
-
-    actor.repeat(offer if actor.mount == actor.round.victim else chase)
-
-
-def verify_claims(round: Round) -> None:
-    for job in range(round.numbers[0]):
-        outcomes = list(round.numbers[MOUNTS * job + 1 : MOUNTS * (job + 1) + 1])
-        assert outcomes.count(WON) <= 1, f"job {job} has several winners: {outcomes}"
-        assert WON in outcomes or LOST not in outcomes or round.had_errors(), f"job {job} has no winner: {outcomes}"
-    for job in range(max(round.numbers[0] - 10, 0), round.numbers[0]):
-        if (round.folders[0] / str(job)).exists() or not round.had_errors():
-            listings = [sorted(os.listdir(folder / str(job))) for folder in round.folders]
-            assert listings == listings[:1] * MOUNTS, f"the mounts disagree about job {job}: {listings}"
-
 
 # ---- a file that is replaced by renames while others read it, or copy its directory ----
 # Shared numbers[N]: the number of actor N's last confirmed save.
@@ -108,7 +39,7 @@ def save(actor: Actor, temporary: str) -> None:
         os.write(fd, state_of(actor.number, number))
         actor.settle(fd)
     (actor.folder / temporary).rename(actor.folder / NAME)
-    sync_names(actor, "tree")
+    actor.settle_names("tree")
     actor.numbers[actor.number] = number
 
 
@@ -176,7 +107,6 @@ def verify_state(round: Round) -> None:
 
 
 WORKLOADS = {
-    "claims": Workload(lambda _: None, claim, verify_claims),
     "saves": Workload(prepare_tree, save_and_read, verify_state, per_mount=2),
     "walks": Workload(prepare_tree, walk, verify_state),
 }

@@ -5,6 +5,7 @@ import os
 import pathlib
 import time
 
+import left_out
 from actor import MOUNTS, Actor, Round, Workload, make
 from support.environment import SLOWNESS
 from support.wait import holds_within
@@ -61,7 +62,7 @@ def sit(actor: Actor) -> None:
 def move_or_sit(actor: Actor) -> None:
     if actor.mount == (actor.round.victim + 1) % MOUNTS:
         move(actor)
-    elif not actor.harm:
+    elif not actor.harm and not left_out.unseen_holders(actor):
         sit(actor)
 
 

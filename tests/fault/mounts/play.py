@@ -13,6 +13,8 @@ from strikes import Fault, calm
 from support.user_site import PUBLIC, home
 from support.users import ANN, BOB, ROOT
 
+OVERTIME = 10  # a round may last this many times longer for Workload.has_enough
+
 
 class Play:
     """One round: a workload under a fault. Calls that still run `patience` seconds after its end count as hung."""
@@ -20,7 +22,7 @@ class Play:
     def __init__(self, scene: Scene, name: str, workload: Workload, fault: Fault, victim: int, patience: float) -> None:
         self.scene, self.site, self.workload, self.fault, self.patience = scene, scene.site, workload, fault, patience
         self.user, self.other = scene.chance.sample((ANN, BOB), 2)
-        self.round = Round([], self.user, victim, fault.harm, name)
+        self.round = Round([shape.sight for shape in scene.shapes], self.user, victim, fault.harm, name)
         self._find_folders()
         self.processes = Processes(scene.environments)
         self.checks_sync = not workload.frees_space and not fault.harm
@@ -62,7 +64,7 @@ class Play:
             actor = Actor(round, number, number % MOUNTS)
             user = ROOT if self.workload.begins_as_root else self.user
             act = functools.partial(self.workload.act, actor)
-            self.processes.start(f"actor {number} on mount {actor.mount}", user, act, round.harm >= Harm.LEASES)
+            self.processes.start(f"actor {number} on mount {actor.mount}", user, act, actor.harm >= Harm.LEASES)
         for number, mount in enumerate(self.scene.mounts):
             if not round.harm_to(number):
                 forbidden = home(mount, self.user) if self.user != self.other else None
@@ -74,6 +76,8 @@ class Play:
             round.holds_soon(lambda: not round.flags[Flag.AIM], seconds)
         self.fault.strike(self.scene, round)
         time.sleep(0.6 * seconds)
+        if not round.harm:
+            round.holds_soon(lambda: self.workload.has_enough(round) or self.processes.has_failed(), OVERTIME * seconds)
         round.end()
         return list(self.processes.join(self.patience))
 

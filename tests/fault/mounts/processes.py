@@ -8,6 +8,7 @@ import time
 import traceback
 from collections.abc import Callable, Mapping
 
+from actor import Actor, Flag, Harm
 from support.users import become
 
 FORK = multiprocessing.get_context("fork")
@@ -35,6 +36,9 @@ class Processes:
         process.start()
         self.running.append((who, process, may_fault))
 
+    def has_failed(self) -> bool:
+        return not self.complaints.empty()
+
     def join(self, seconds: float) -> list[str]:
         """Waits up to `seconds` for all processes, and returns a message for each that has failed, crashed or hung."""
         found, end = [], time.monotonic() + seconds
@@ -53,3 +57,28 @@ class Processes:
     def run(self, who: str, user: int, work: Callable[[], object], seconds: float) -> list[str]:
         self.start(who, user, work)
         return self.join(seconds)
+
+
+def in_child(actor: Actor, work: Callable[[], object]) -> None:
+    """Runs `work` in a child process, and asserts that it has ended in an allowed way.
+
+    A child is needed since `work` may kill itself, or get SIGBUS if a fault loses its writes to a mapping.
+    """
+    reading, writing = os.pipe()
+    if not (child := os.fork()):
+        try:
+            actor.attempt(work)
+        except Exception as error:
+            os.write(writing, f"{type(error).__name__}: {error}".encode())
+        os._exit(0)
+    os.close(writing)
+    with open(reading, "rb") as complaints:
+        complaint = complaints.read().decode()
+    end = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    assert not complaint, complaint
+    is_allowed = end in (0, -signal.SIGKILL) or (end == -signal.SIGBUS and actor.harm >= Harm.LEASES)
+    assert is_allowed, f"a program has ended with {end}"
+    if end == -signal.SIGBUS:
+        actor.round.flags[Flag.FAILED] = 1
+    if actor.harm == Harm.MOUNT:
+        os.statvfs(actor.folder)  # fails once the mount is dead

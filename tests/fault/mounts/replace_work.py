@@ -8,6 +8,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 
+import left_out
 from actor import MOUNTS, Actor, Round, Workload, make
 from support.bind import bound
 from support.users import ANN, BOB, acting_as
@@ -50,12 +51,16 @@ def follow(actor: Actor) -> None:
 Hold = Callable[[Actor], contextlib.AbstractContextManager[pathlib.Path]]  # holds the file, and yields a path to it
 
 
+def can_hold(actor: Actor) -> bool:
+    return not actor.harm and not left_out.unseen_holders(actor)
+
+
 def save(actor: Actor) -> None:
     """Keeps replacing the file, each time after all holders have taken hold of the current one.
 
     It must wait for them, since a file may be deleted while a lookup of it is still in progress.
     """
-    holders = [one for one in range(MOUNTS) if one != actor.number and not actor.round.harm_to(one)]
+    holders = [one for one in range(MOUNTS) if one != actor.number and can_hold(Actor(actor.round, one, one))]
 
     def step(count: int) -> None:
         if actor.round.holds_soon(lambda: all(actor.numbers[1 + one] > count for one in holders)):
@@ -91,7 +96,7 @@ def holding(hold: Hold) -> Callable[[Actor], None]:
                     got = path.read_bytes()
             assert got == b"save %d" % count, f"the file of save {count} has {got!r}"
 
-        if not actor.harm:
+        if can_hold(actor):
             actor.repeat(step)
 
     return beside_the_victim(save, act)

@@ -1,57 +1,9 @@
-"""Workloads about access to a file: locks whose holders exit or are killed, and modes that the owner changes."""
+"""A workload about access to a file whose owner changes its mode."""
 
-import fcntl
 import os
-import signal
-import struct
-from collections.abc import Callable
 
-from actor import MOUNTS, Actor, Harm, Round, Workload, make
+from actor import MOUNTS, Actor, Round, Workload, make
 from support.users import ANN, BOB, acting_as
-
-# ---- processes that end without unlocking. Shared numbers[N]: how many processes hold lock N ----
-
-WHOLE_FILE = struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0)
-LOCKS: list[Callable[[int], object]] = [
-    lambda fd: fcntl.flock(fd, fcntl.LOCK_EX),
-    lambda fd: fcntl.lockf(fd, fcntl.LOCK_EX),
-    lambda fd: fcntl.fcntl(fd, fcntl.F_OFD_SETLKW, WHOLE_FILE),
-]
-NOT_ALONE = 255  # a holder's exit status if another process had the lock too; no errno has this value
-
-
-def hold(actor: Actor, lock: int, flags: int, is_killed: bool) -> int:
-    """Runs in a child process: takes a lock, checks that nobody else has it, and never unlocks.
-
-    Kills itself if `is_killed`. Otherwise returns the exit status: 0, an errno, or NOT_ALONE.
-    """
-    try:
-        LOCKS[lock](actor.open(f"lock{lock}", flags))
-    except OSError as error:
-        return int(error.errno or 0)
-    actor.numbers[lock] += 1
-    os.sched_yield()
-    is_alone = actor.numbers[lock] == 1 or actor.round.harm >= Harm.SESSION
-    actor.numbers[lock] -= 1
-    if is_alone and is_killed:
-        os.kill(os.getpid(), signal.SIGKILL)
-    return 0 if is_alone else NOT_ALONE
-
-
-def start_holders(actor: Actor) -> None:
-    def step(_: int) -> None:
-        lock, is_killed = actor.random.randrange(len(LOCKS)), actor.random.random() < 0.5
-        # An exclusive fcntl lock needs a descriptor that is open for writing; flock (lock 0) does not.
-        flags = actor.random.choice((os.O_RDWR, os.O_WRONLY if lock else os.O_RDONLY))
-        if not (holder := os.fork()):
-            os._exit(hold(actor, lock, flags, is_killed))
-        status = os.waitstatus_to_exitcode(os.waitpid(holder, 0)[1])
-        assert status != NOT_ALONE, f"lock {lock} has two holders"
-        if status > 0:
-            raise OSError(status, os.strerror(status))
-
-    actor.repeat(step)
-
 
 # ---- a log whose owner keeps granting and revoking read access, while another user reads it on another mount ----
 
@@ -88,7 +40,7 @@ def verify_modes(round: Round) -> None:
         assert len(set(modes)) == 1, f"the mounts disagree about the mode of {name}: {modes}"
 
 
-WORKLOADS = {"holders": Workload(make("lock", count=len(LOCKS)), start_holders, fears=("kill", "crash", "upgrade"))}
+WORKLOADS: dict[str, Workload] = {}
 if ANN != BOB:
     WORKLOADS["modes"] = Workload(
         make("log", count=MOUNTS), switch_modes, verify_modes, is_public=True, begins_as_root=True

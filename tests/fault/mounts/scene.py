@@ -9,9 +9,10 @@ import subprocess
 import time
 from typing import NamedTuple
 
-from actor import MOUNTS
+from actor import MOUNTS, Sight
+from confinement import SIGHTS, ConfinedSite
 from support.environment import SLOWNESS
-from support.user_site import HOMES, KEYS, PUBLIC, UserSite, home
+from support.user_site import HOMES, KEYS, PUBLIC, home
 from support.users import ANN, acting_as
 from support.wait import holds_within
 
@@ -27,29 +28,36 @@ QUIET_PLACE = "far/quiet"  # in each home: a directory with a file "program", wh
 
 
 class Shape(NamedTuple):
-    """The command-line flags and environment variables with which a mount is started."""
+    """The command-line flags and environment variables with which a mount is started, and what it can see."""
 
     flags: list[object]
     environment: dict[str, str]
+    sight: Sight
 
 
 class Scene(contextlib.ExitStack):
     """A cluster with four mounts.
 
-    Each mount gets a key of the kind `key`, or of a random kind if that is "". `environment` has extra variables for
-    the mounts' processes.
+    Each mount gets a key of the kind `key`, or of a random kind if that is "", and draws one of `sights`.
+    `environment` has extra variables for the mounts' processes.
     """
 
     def __init__(
-        self, chance: random.Random, programs: pathlib.Path, standbys: bool, key: str, environment: dict[str, str]
+        self,
+        chance: random.Random,
+        programs: pathlib.Path,
+        standbys: bool,
+        key: str,
+        sights: list[Sight],
+        environment: dict[str, str],
     ) -> None:
         super().__init__()
-        self.chance, self.standbys = chance, standbys
+        self.chance, self.standbys, self.sights = chance, standbys, sights
         self.told: list[str] = []  # descriptions of the chosen configuration, for the output
         self.crashes: dict[int, list[float]] = {mount: [] for mount in range(MOUNTS)}
         try:
             settings = {"session-timeout": f"{SESSION_TIMEOUT}s"}
-            self.site = self.enter_context(UserSite(3, 3 if standbys else 1, settings=settings, programs=programs))
+            self.site = self.enter_context(ConfinedSite(3, 3 if standbys else 1, settings=settings, programs=programs))
             # Mount 0 connects through a relay, so that faults can cut its connection. That does not work with standbys,
             # which would tell the mount the primary's direct address.
             self.relay = None if standbys else self.site.relay()
@@ -68,16 +76,20 @@ class Scene(contextlib.ExitStack):
     def _draw_shape(self, mount: int, key: str, environment: dict[str, str]) -> Shape:
         key = key or self.chance.choices(KEYS, KEY_WEIGHTS)[0]
         drawn = {"SHOAL_TEST_LEAVE_OUT": self.chance.choice(KERNELS), "SHOAL_TEST_CAPS": self.chance.choice(("", "2"))}
-        shape = Shape(["--key", self.site.key_file(key)], drawn | environment)
+        sight = self.chance.choices(self.sights, [SIGHTS[one] for one in self.sights])[0]
+        if sight == Sight.NO_CALLS:  # in place of an older kernel, since the variable holds one name
+            drawn["SHOAL_TEST_LEAVE_OUT"] = "mount:syscall"
+        shape = Shape(["--key", self.site.key_file(key)], drawn | environment, sight)
         if has_cache := self.chance.random() < 0.4:
             shape.flags.extend(["-o", f"cache={self.site.top}/cache-{mount},cache_size=256M"])
         if self.relay and mount == 0:
             shape.flags.extend(["--meta", self.relay.address])
-        self.told.append(" ".join(filter(None, [key, *shape.environment.values(), "cache" * has_cache])))
+        words = [key, *shape.environment.values(), "cache" * has_cache, f"sees {sight}"]
+        self.told.append(" ".join(filter(None, words)))
         return shape
 
     def _mount(self, shape: Shape) -> pathlib.Path:
-        return pathlib.Path(self.site.new_mount(*shape.flags, programs=None, **shape.environment))
+        return self.site.confined_mount(shape.sight, *shape.flags, **shape.environment)
 
     def _settle_in(self, user: int) -> dict[str, str]:
         """Creates a directory in this user's home that no workload changes. Returns the user's environment."""
