@@ -334,7 +334,7 @@ Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) 
   if (drop) ServeReads(state->inode, false);
   co_await stores_.Release(state);
   for (int round = 0; round < kDropRounds && !state->IsClean(); ++round) co_await writer_.Flush(state);
-  if (drop) DropCaches(state->inode, directory);
+  if (drop) invalidations_->LosePages(*state);  // reads have kept refilling the cache
 }
 
 // ---- losing leases ----

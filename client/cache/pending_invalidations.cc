@@ -1,5 +1,7 @@
 #include "client/cache/pending_invalidations.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 
 #include "common/base/test_cap.h"
@@ -35,6 +37,30 @@ void PendingInvalidations::Add(std::vector<One> some) {
     ++workers_;
     core_.tasks.Spawn(Work());
   }
+}
+
+void PendingInvalidations::LosePages(InodeState& state) {
+  state.lease.Lose(state.attr, false, true);
+  std::vector<One> one;
+  one.push_back({state.inode, {}, S_ISDIR(state.attr.mode), {}});
+  Add(std::move(one));
+}
+
+Task<bool> PendingInvalidations::AwaitTruncation(InodeId file, Duration limit, std::function<bool()> enough) {
+  const StatePtr state = core_.Find(file);
+  if (!state) co_return true;
+  const SteadyTime until = Core::Now() + limit;
+  // The next truncation may begin between two looks, so also watch the epoch, which each truncation raises.
+  const uint64_t epoch = state->data_epoch;
+  while (state->writes_blocked && state->data_epoch == epoch && !enough()) {
+    if (core_.stopping) co_return false;
+    if (core_.WritesBack(file) && (Core::Now() > until || Find(file))) {
+      LosePages(*state);
+      co_return false;
+    }
+    co_await core_.loop.Sleep(1ms);
+  }
+  co_return true;
 }
 
 Task<void> PendingInvalidations::Work() {

@@ -1,6 +1,7 @@
 // PendingInvalidations: the inodes that a mount's kernel may still have cached although their leases are gone.
 #pragma once
 
+#include <functional>
 #include <unordered_map>
 #include <vector>
 
@@ -28,6 +29,13 @@ class PendingInvalidations {
 
   // Queues the inodes for invalidation in the background, ahead of those that were added earlier.
   void Add(std::vector<One> some);
+  // Call it when a recall has to end while the kernel may still have dirty pages of the file. They then count as pages
+  // of a lost lease: they are invalidated in the background, and written only if no other client has changed the file.
+  void LosePages(InodeState& state);
+  // Waits until this client's running truncation of the file has ended, which holds dirty pages back, or until `enough`
+  // returns true. During a recall, gives up after `limit`, or at once if the file is listed; then calls LosePages and
+  // returns false. Other calls that block the file's writes, such as fallocate, count as truncations.
+  Task<bool> AwaitTruncation(InodeId file, Duration limit, std::function<bool()> enough);
   // Returns the inode's entry, or null if the inode is not waiting for invalidation.
   const One* Find(InodeId inode) const {
     const auto found = entries_.find(inode);

@@ -79,9 +79,10 @@ Task<Result<Attr>> Engine::SetAttr(const Cred& cred, InodeId inode, const AttrCh
   Pin pin(core, state);
   // A write beside a change of the group would spend the old group's credit, and count for the new one.
   const bool blocks = change.size || (change.gid && !core.credit.HasNoOwnerLimits(inode));
-  if (blocks) co_await impl_->writer.BlockWrites(state);
+  if (change.size) co_await impl_->writer.BeginTruncation(state);
+  else if (blocks) co_await impl_->writer.BlockWrites(state);
   // What was written before must not change times or bits afterwards.
-  if (!state->IsClean()) co_await impl_->writer.Flush(state);
+  if (!change.size && !state->IsClean()) co_await impl_->writer.Flush(state);
   const uint64_t old_size = state->size();
   const Status usable = handle && change.size ? core.CheckLocks(*handle) : Status();
   const CallKind kind = change.size ? Core::ChangeOf(*state) : CallKind::kMutate;
@@ -96,6 +97,7 @@ Task<Result<Attr>> Engine::SetAttr(const Cred& cred, InodeId inode, const AttrCh
     if (response && old_size > *change.size) core.space.GiveBack(old_size - *change.size);
     state->locations.Forget(*change.size / kChunkSize, UINT64_MAX);
     if (response) state->writers.ForgetUnstable(*change.size, UINT64_MAX);
+    if (response) impl_->stores.Cut(*state, *change.size);
     ++state->data_epoch;
     impl_->writer.AllowWrites(state);
     if (state->opens.count() > 0 && state->write_handles == 0) core.session.EndedWriting(inode);

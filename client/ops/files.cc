@@ -44,11 +44,8 @@ Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
   StatePtr state = core.State(inode);
   bool truncates = (flags & O_TRUNC) != 0;
   const Pin pin(core, state);
-  if (truncates) {
-    // Flush buffered data first, so that it is not lost if the truncation is refused.
-    co_await impl_->writer.BlockWrites(state);
-    if (!state->IsClean()) co_await impl_->writer.Flush(state);
-  }
+  // This flushes buffered data first, so that it is not lost if the truncation is refused.
+  if (truncates) co_await impl_->writer.BeginTruncation(state);
   const uint64_t old_size = state->size();
   pb::OpenRequest request;
   request.set_inode(inode.value);
@@ -66,6 +63,7 @@ Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
     ApplyAttr(*state, opened.attr = core.AttrOf(response->attr(), since, truncates), truncates);
     if (truncates) core.space.GiveBack(old_size);
     if (truncates) state->Truncated();
+    if (truncates) impl_->stores.Cut(*state, 0);
     impl_->opens.TakeAnswer(*state, *response);
   } else if (truncates) {
     core.MayBeCut(inode);

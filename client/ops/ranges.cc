@@ -199,6 +199,11 @@ Task<Status> Engine::Fallocate(Handle& handle, int mode, uint64_t offset, uint64
                                FS_IMMUTABLE_FL | FS_APPEND_FL));
   }
   const Pin pin(impl_->core, state);
+  if (impl_->leases.HasCaches()) {
+    // Get the lease before blocking writes. Meanwhile, a recall can then still write dirty mapped pages back.
+    co_await impl_->writer.Flush(state);
+    CO_TRY(co_await impl_->leases.Acquire(state, LeaseMode::kExclusive));
+  }
   co_await impl_->writer.BlockWrites(state);
   Status status = co_await Allocate(*impl_, handle, mode, offset, length);
   impl_->writer.AllowWrites(state);

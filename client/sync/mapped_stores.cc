@@ -28,6 +28,7 @@ std::vector<std::pair<size_t, size_t>> RunsThatDiffer(std::string_view one, std:
 }  // namespace
 
 Task<void> MappedStores::Release(StatePtr state) {
+  co_await AwaitTruncation(state);
   state->lease.EndHolding();
   if (state->held.empty()) co_return;
   if (const Status merged = co_await Merge(state); !merged) {
@@ -39,6 +40,29 @@ Task<void> MappedStores::Release(StatePtr state) {
   state->held.Clear();
   state->progress.WakeAll();
   writer_.Rest(state);
+}
+
+void MappedStores::Cut(InodeState& state, uint64_t size) const {
+  const HeldPages::Pieces& pieces = state.held.pieces();
+  if (pieces.empty() || pieces.rbegin()->first + pieces.rbegin()->second.size() <= size) return;
+  HeldPages kept;
+  for (const auto& [at, piece] : pieces) {
+    if (at < size)
+      kept.Add(core_.journal, state.inode, at, piece.Slice(0, std::min<uint64_t>(piece.size(), size - at)));
+  }
+  state.held.Clear();  // only now, so that the crash journal has the kept bytes throughout
+  state.held = std::move(kept);
+}
+
+// Waits, for a limited time, for a truncation that has overtaken the held pages (Writer::BeginTruncation).
+Task<void> MappedStores::AwaitTruncation(StatePtr state) {
+  if (!state->writes_blocked || state->held.empty()) co_return;
+  bool late = false;
+  const auto timer = core_.loop.RunAfter(kAwaitsTruncation, [&late, &state] {
+    late = true;
+    state->progress.WakeAll();
+  });
+  while (state->writes_blocked && !late) co_await state->progress.Wait();
 }
 
 std::vector<StatePtr> MappedStores::UnstoredCompanions(const InodeState& state) const {
@@ -60,6 +84,8 @@ Task<void> MappedStores::FlushCompanions(StatePtr state) {
 }
 
 Task<Status> MappedStores::Merge(StatePtr state) {
+  if (state->writes_blocked)
+    co_return Fail(ErrorCode::kStale, "a truncation of the file is waiting for another client");
   std::vector<Block> blocks;
   blocks.reserve(state->held.pieces().size());
   std::vector<Block*> all, scattered;

@@ -1,6 +1,7 @@
 // MappedStores: writes back changes made through mmap under a shared lease, without overwriting other clients' bytes.
 #pragma once
 
+#include <chrono>
 #include <string>
 #include <vector>
 
@@ -21,11 +22,18 @@ namespace shoal::client {
 // Owner: EngineImpl; runs on its event loop. Errors are recorded in InodeState::errors.
 class MappedStores {
  public:
+  // How long a lease recall waits for a truncation by this client, which holds the file's dirty pages back. The wait
+  // must end, because the truncation may itself be waiting for another client that is in the same position.
+  static constexpr std::chrono::seconds kAwaitsTruncation{2};
+
   MappedStores(Core& core, Writer& writer, Reader& reader) : core_(core), writer_(writer), reader_(reader) {}
 
   // Passes the changed bytes of the mmap pages that were kept back during a lease recall (InodeState::held) to the
   // Writer, and returns when it has them. Pages that the kernel writes back later are no longer kept back.
   Task<void> Release(StatePtr state);
+  // Removes the bytes from the offset `size` on from the pages that are kept back, because the file was truncated
+  // there.
+  void Cut(InodeState& state, uint64_t size) const;
 
   // Returns the files that must be flushed before other clients may see this file's mmap pages; FlushCompanions flushes
   // them. A mapping may refer to data in other files, as a database's index points into its log. The result is the
@@ -40,6 +48,7 @@ class MappedStores {
     // what they have after other clients' writes; it is fetched only if the changes are too many to write one by one.
     Buffer page, before, now;
   };
+  Task<void> AwaitTruncation(StatePtr state);
   Task<Status> Merge(StatePtr state);
   // Reads each block's range from the chunkservers into its member `into`, padded with zeros past the end of the file.
   Task<Status> Fetch(StatePtr state, std::vector<Block*> blocks, Buffer Block::*into);

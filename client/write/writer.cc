@@ -317,8 +317,14 @@ Task<void> Writer::FlushAll() {
 }
 
 Task<void> Writer::BlockWrites(StatePtr state) {
+  while (state->writes_blocked || state->lease.HoldsPages()) co_await state->progress.Wait();
+  state->writes_blocked = true;
+}
+
+Task<void> Writer::BeginTruncation(StatePtr state) {
   while (state->writes_blocked) co_await state->progress.Wait();
   state->writes_blocked = true;
+  if (!state->IsClean() && !state->lease.HoldsPages()) co_await Flush(state);
 }
 
 void Writer::AllowWrites(const StatePtr& state) {

@@ -81,8 +81,12 @@ class Writer {
   Task<std::shared_ptr<EarlyCommit>> FlushForRename(StatePtr state);
   Task<void> FlushAll();
   // Makes new writes to the file wait until AllowWrites, for an operation that needs the file's size to stay fixed.
-  // First waits until no other operation is blocking writes.
+  // First waits until no other operation is blocking writes, and no lease recall is collecting mapped pages.
   Task<void> BlockWrites(StatePtr state);
+  // Blocks writes for a truncation, and flushes the earlier ones. It can't wait for a recall, because the kernel writes
+  // no pages back until the truncation has ended. So it overtakes the pages that a recall has collected, and the caller
+  // must cut those too (MappedStores::Cut).
+  Task<void> BeginTruncation(StatePtr state);
   void AllowWrites(const StatePtr& state);
 
   // Call this when a write request or commit of the file has ended. If none is left, it may remove the file's state

@@ -83,6 +83,7 @@ class KernelCaches : public client::Caches {
   Task<bool> IsStillOpen(InodeId file, int flags) override;
   void Exposed(const client::Attr& last) override;
   void UseInvalidations(client::PendingInvalidations& outdated) override { invalidations_ = &outdated; }
+  client::PendingInvalidations& invalidations() { return *invalidations_; }
   // Returns whether the kernel may still have pages of the file from under a lease that was lost. If so, call
   // DropOutdated before an answer after which a program expects to read current data.
   bool IsOutdated(InodeId file) const;

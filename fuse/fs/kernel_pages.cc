@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "client/cache/pending_invalidations.h"
+#include "client/sync/mapped_stores.h"
 #include "common/base/log.h"
 #include "fuse/fs/mount_fs.h"
 
@@ -14,6 +16,8 @@ constexpr Duration kPageLocked = 5ms;
 constexpr Duration kPageUnlocked = 1s;
 constexpr Duration kLookAtDrops = 1ms;
 constexpr Duration kQueueDrains = 10s;
+// How long a recall waits for a truncation that might hold dirty pages back, although nothing shows that there are any.
+constexpr Duration kJustInCase = 100ms;
 const int64_t kPage = static_cast<int64_t>(PageSize());
 
 bool HasEndedOrSleeps(const NotificationPtr& drop) { return drop->done || Notifier::Sleeps(drop); }
@@ -53,9 +57,13 @@ Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
     if (calls.empty()) co_await fs_.loop().Sleep(kLookAtDrops);
     else co_await notifier.Await(calls, kPageLocked);
     if (!calls.empty() && AreDone(calls)) break;
-    // The kernel writes no pages back while a truncation is unanswered, and the truncation may be waiting for the
-    // client that caused this recall. So during a truncation, don't wait for invalidations that are blocked.
+    // No pages are written back during a truncation, which may be waiting for the client that caused this recall. So
+    // wait for blocked invalidations only if there may be dirty pages, and not for ever.
     if (!fs_.engine().Truncates(inode) || !std::ranges::all_of(calls, HasEndedOrSleeps)) continue;
+    if (file.MayBeMapped()) {
+      const bool moved_on = co_await AwaitTruncation(file, client::MappedStores::kAwaitsTruncation, calls);
+      if (moved_on) continue;
+    }
     if (calls.empty()) BeginDrop(file, std::nullopt, first);
     co_return true;
   }
@@ -65,14 +73,36 @@ Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
   co_await notifier.Await(locked, kPageLocked);
   while (!std::ranges::all_of(locked, HasEndedOrSleeps) && std::chrono::steady_clock::now() < until)
     co_await notifier.Await(locked, kLookAtDrops);
-  co_await AwaitQueued(file);
-  if (!fs_.engine().Truncates(inode)) co_await AwaitWriteBacks(file);
+  co_await AwaitDirtyPages(file);
   co_await fs_.sizes().AwaitZeroing(file);
   co_await fs_.caches().AwaitEndsGiven(inode);
   // A thread that got the file's attributes before the invalidation may have stored them in the kernel only after it,
   // so invalidate them once more.
   if (was_given) fs_.caches().DropAttributes(inode);
   co_return std::ranges::all_of(calls, &Notification::known) || !fs_.nodes().IsTold(fs_.NodeOf(inode));
+}
+
+// Waits until the file's running truncation has ended, or the `blocked` invalidations have, if any are given. Returns
+// false if a recall can't wait for that within `limit`; the file's dirty pages then count as lost.
+Task<bool> KernelPages::AwaitTruncation(const KernelFile& file, Duration limit, Notifications blocked) {
+  return fs_.caches().invalidations().AwaitTruncation(
+      file.inode, limit, [blocked = std::move(blocked)] { return !blocked.empty() && AreDone(blocked); });
+}
+
+// Waits until the engine has the dirty pages that an invalidation has taken out of the kernel's cache.
+Task<void> KernelPages::AwaitDirtyPages(const KernelFile& file) {
+  co_await AwaitQueued(file);
+  if (fs_.engine().Truncates(file.inode)) {
+    const bool seen = !file.in_flight.write_backs.empty();
+    const bool hidden = fs_.kernel().queues_copies && file.MayBeMapped() && file.pages.cached.length() > 0;
+    if (!seen && !hidden) co_return;
+    const Duration limit = seen ? Duration(client::MappedStores::kAwaitsTruncation) : kJustInCase;
+    const bool ended = co_await AwaitTruncation(file, limit, Notifications());
+    if (!ended) co_return;
+    co_await fs_.caches().AwaitEndsGiven(file.inode);  // the truncating thread sends the queued pages when it runs
+    co_await AwaitQueued(file);
+  }
+  co_await AwaitWriteBacks(file);
 }
 
 // Waits for the invalidation without a timeout. That is safe even if a direct write(2) is waiting for this call: it has

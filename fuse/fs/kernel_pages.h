@@ -22,10 +22,10 @@ class KernelPages {
  public:
   explicit KernelPages(MountFs& fs);
 
-  // Invalidates the file's cached pages and attributes, as when its lease is recalled. Unless the file is being
-  // truncated, waits until the kernel's dirty pages have been written to the mount. Pages that end at or before the
-  // offset `from` stay cached. Returns false if the kernel has not yet processed the lookup that creates its inode; the
-  // caller must then try again.
+  // Invalidates the file's cached pages and attributes, as when its lease is recalled. Waits until the kernel's dirty
+  // pages have been written to the mount. If a truncation holds them back for too long, declares them lost instead
+  // (PendingInvalidations::LosePages). Pages that end at or before the offset `from` stay cached. Returns false if the
+  // kernel has not yet processed the lookup that creates its inode; the caller must then try again.
   Task<bool> DropAll(KernelFile& file, uint64_t from = 0);
   // Drops the cached pages of `range`. Requires that no write(2) has any of them locked.
   Task<void> DropRange(KernelFile& file, Extent range);
@@ -43,6 +43,8 @@ class KernelPages {
   Task<void> AwaitQueued(const KernelFile& file);
 
  private:
+  Task<bool> AwaitTruncation(const KernelFile& file, Duration limit, Notifications blocked);
+  Task<void> AwaitDirtyPages(const KernelFile& file);
   std::vector<int64_t> PagesOfWaitingWrites(InodeId file) const;
   // Starts to drop the page with the index `page`, or, if that is not given, all pages from the index `first` on.
   NotificationPtr BeginDrop(KernelFile& file, std::optional<int64_t> page, int64_t first = 0);

@@ -13,6 +13,8 @@ constexpr uint32_t kDropsOverwrittenMinor = 46;
 // The first FUSE minor version (Linux 5.17) at which the kernel is sure to raise a file's size after copy_file_range.
 // Linux 5.10 does so only with the writeback cache (__fuse_copy_file_range, fs/fuse/file.c).
 constexpr uint32_t kCopyRaisesSizeMinor = 36;
+// The first FUSE minor version (Linux 6.16) at which the kernel writes pages back without making copies of them.
+constexpr uint32_t kWritesInPlaceMinor = 44;
 
 }  // namespace
 
@@ -20,7 +22,8 @@ KernelTraits TraitsOf(uint32_t minor, uint64_t flags) {
   const bool expires = (flags & kHasExpireOnly) != 0 && !LEFT_OUT("mount:expiry");
   return {.expires_names = expires,
           .keeps_overwritten = minor < kDropsOverwrittenMinor,
-          .copy_keeps_size = minor < kCopyRaisesSizeMinor};
+          .copy_keeps_size = minor < kCopyRaisesSizeMinor,
+          .queues_copies = minor < kWritesInPlaceMinor};
 }
 
 }  // namespace shoal::fuse

@@ -153,7 +153,7 @@ std::vector<Leases::Wanted> Leases::ConflictsOf(SessionId session, InodeId id, L
     // To drop its pages for a recall, a client may need the file's size. That request must not wait for a writer that
     // is itself waiting for this recall.
     one.spares_write = leave == LeaseMode::kShared && asked_.contains({session, id});
-    if (one.spares_write && writing_.contains({holder.session, id})) continue;
+    if (IsSpared(one)) continue;
     if (!holder.keeps_below) one.keep_below = keep_below;
     else if (holder.keeps_below <= keep_below && !asked_.contains({holder.session, id})) continue;
     conflicts.push_back(std::move(one));
@@ -378,32 +378,55 @@ void Leases::ChangeFirst(View& view, SessionId session, InodeId id) {
   if (!others.empty()) view.OnApplied([this, others = std::move(others)](TxnId) { AskFor(others); });
 }
 
-Status Leases::Write(View& view, SessionId session, InodeId id, bool overwrites) {
+Status Leases::Write(View& view, SessionId session, InodeId id, WriteKind kind) {
+  if (kind == WriteKind::kResize) return Resize(view, session, id);
   if (asked_.contains({session, id})) recalling_.at(id).written = true;
   if (view.again() || Alone(session)) return {};
-  const bool appends = !overwrites && table_.Held(session, id) == LeaseMode::kExclusive;
+  const LeaseMode held = table_.Held(session, id);
+  const bool appends = kind == WriteKind::kAppend && held == LeaseMode::kExclusive;
+  const bool merges = kind == WriteKind::kMerge && held == LeaseMode::kShared && asked_.contains({session, id});
   std::vector<Wanted> conflicts;
   for (const LeaseHolder& holder : table_.Holders(id)) {
     if (holder.session != session && !writing_.contains({holder.session, id}) && !(appends && holder.keeps_below))
       conflicts.push_back({holder.session, id, LeaseMode::kNone});
   }
   if (conflicts.empty()) return {};
-  return view.Require([this, session, id, wanted = std::move(conflicts)]() mutable -> Task<Status> {
-    return RecallForWrite(session, id, std::move(wanted));
+  return view.Require([this, session, id, merges, wanted = std::move(conflicts)]() mutable -> Task<Status> {
+    return RecallForWrite(session, id, merges, std::move(wanted));
   });
+}
+
+Status Leases::Resize(View& view, SessionId session, InodeId id) {
+  if (view.again() || Alone(session)) return {};
+  TRY(WaitIfCrowdIsAsked(view, id));
+  std::vector<Wanted> conflicts;
+  for (const LeaseHolder& holder : table_.Holders(id)) {
+    Wanted one{.session = holder.session, .inode = id, .spares_merge = true};
+    if (holder.session != session && !IsSpared(one)) conflicts.push_back(std::move(one));
+  }
+  if (!conflicts.empty()) return NeedRecall(view, SessionId(), std::move(conflicts));
+  view.LeaveCaches();  // or the commit would wait for the clients that were spared
+  return {};
+}
+
+bool Leases::IsSpared(const Wanted& wanted) const {
+  const HolderAndInode lease(wanted.session, wanted.inode);
+  return (wanted.spares_write && writing_.contains(lease)) || (wanted.spares_merge && merging_.contains(lease));
 }
 
 void Leases::Renew(SessionId session, InodeId id) {
   if (!table_.HasOtherHolder(session, id) && Takes(session)) Grant(session, id, LeaseMode::kExclusive);
 }
 
-Task<Status> Leases::RecallForWrite(SessionId session, InodeId id, std::vector<Wanted> wanted) {
+Task<Status> Leases::RecallForWrite(SessionId session, InodeId id, bool merges, std::vector<Wanted> wanted) {
   const auto entry = writing_.emplace(session, id);
+  if (merges) merging_.emplace(session, id);
   // Wake those who wait for this session's lease. Some must stop waiting now that its write waits too
-  // (Wanted::spares_write).
+  // (IsSpared).
   if (const auto asked = asked_.find({session, id}); asked != asked_.end()) asked->second.WakeAll();
   Status recalled = co_await Recall(SessionId(), std::move(wanted));
   writing_.erase(entry);
+  if (merges) merging_.erase(merging_.find({session, id}));
   co_return recalled;
 }
 
@@ -444,7 +467,7 @@ Task<void> Leases::AwaitHolders(SessionId waiting, std::vector<Wanted> wanted) {
   closed_[id].until = SteadyTime::max();
   ++closed_[id].recalls;
   while (!wanted.empty() && !stopping_) {
-    if (!Holds(wanted.back()) || (wanted.back().spares_write && writing_.contains({wanted.back().session, id}))) {
+    if (!Holds(wanted.back()) || IsSpared(wanted.back())) {
       wanted.pop_back();
     } else if (const auto asked = asked_.find({wanted.back().session, id}); asked != asked_.end()) {
       WaitList& answer = asked->second;

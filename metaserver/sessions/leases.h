@@ -38,6 +38,14 @@ class Sessions;
 struct CallInfo;
 struct Session;
 
+// What a request that changes a file's data means for the leases of other clients (Leases::Write).
+enum class WriteKind {
+  kAppend,     // adds bytes behind the end; under an append lease, the other clients keep their pages
+  kOverwrite,  // may change any byte
+  kMerge,      // the empty commit by which a client waits for its turn to write what was stored into a mapping
+  kResize,     // a truncation, fallocate or clone, during which the client blocks its own writes
+};
+
 // Grants and recalls leases. A shared lease lets a client cache an inode's attributes, and a file's data or a
 // directory's names. An exclusive lease also lets it buffer writes, and complete changes to attributes and names before
 // the metaserver has answered. Leases come with answers, and last until they are recalled or the session ends.
@@ -105,10 +113,13 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // Call before a change that matters only to the holder of an exclusive lease. Waits for that lease's recall; shared
   // leases are recalled without waiting.
   Status ChangeForOwner(View& view, InodeId id);
-  // Call before committing a write; recalls other clients' leases on the file. Does not wait for a client whose own
-  // write is waiting for recalls: two clients that flush mmap stores to answer a recall would deadlock. If `overwrites`
-  // is false and the session has an append lease, the others keep their pages.
-  Status Write(View& view, SessionId session, InodeId id, bool overwrites = true);
+  // Call before changing a file's data; recalls other clients' leases on the file. Does not wait for a client whose own
+  // write is waiting for recalls: two clients that flush mmap stores to answer a recall would deadlock.
+  //
+  // A resize holds its client's dirty pages back, so that client can't answer a recall before the resize has ended.
+  // Hence writes wait for a client that resizes, and the resize overtakes the clients that wait for their turn to
+  // merge. Those have nothing cached any more, and learn the new size before they write.
+  Status Write(View& view, SessionId session, InodeId id, WriteKind kind);
   // Call for a change of attributes that must take effect at once. Invalidates other clients' cached attributes
   // afterwards, without waiting for them.
   void ChangeFirst(View& view, SessionId session, InodeId id);
@@ -166,6 +177,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
     std::string name{};
     uint64_t keep_below = 0;    // if not 0, the holder may keep its pages below this offset
     bool spares_write = false;  // don't wait for the holder while its own write is waiting for recalls
+    bool spares_merge = false;  // the same, but only if that write is a WriteKind::kMerge
   };
   // Blocks new leases on an inode until `until`, which is the maximum time while recalls are running. Only `first`, the
   // session that has waited longest, is exempt.
@@ -207,7 +219,9 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   Task<Status> AskUser(InodeId id, FileUse use, FileUsers::User user);
   Status NeedRecall(View& view, SessionId waiting, std::vector<Wanted> wanted);
   Task<Status> Recall(SessionId waiting, std::vector<Wanted> wanted);
-  Task<Status> RecallForWrite(SessionId session, InodeId id, std::vector<Wanted> wanted);
+  Status Resize(View& view, SessionId session, InodeId id);
+  Task<Status> RecallForWrite(SessionId session, InodeId id, bool merges, std::vector<Wanted> wanted);
+  bool IsSpared(const Wanted& wanted) const;
   Task<void> AwaitHolders(SessionId waiting, std::vector<Wanted> wanted);
   Status WaitIfCrowdIsAsked(View& view, InodeId id);
   Task<Status> AwaitFewAsked(InodeId id);
@@ -242,8 +256,8 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   std::set<std::pair<SessionId, InodeId>> overdue_;
   // The sessions for which IsWatchValid is true. The value says whether they may have any unsent changes.
   std::map<SessionId, bool> watched_;
-  // Writes that are waiting for other clients' leases to be recalled.
-  std::multiset<std::pair<SessionId, InodeId>> writing_;
+  // Writes that are waiting for other clients' leases to be recalled, and those among them that are merges.
+  std::multiset<HolderAndInode> writing_, merging_;
   std::unordered_map<InodeId, Closing> closed_;
   // For each inode, the first session that was refused a lease because others had priority. It goes first after the
   // next recall; otherwise two busy clients could starve it.

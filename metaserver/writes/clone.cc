@@ -103,7 +103,7 @@ Status Cloner::Begin(View& view, Job* job) {
   TRY(possible);
   TRY_ASSIGN(const pb::InodeRecord* source, NeedSource(view, *job));
   const pb::InodeRecord* target = nullptr;
-  TRY(data_.CheckMayWrite(view, job->target, request.caller(), &target));
+  TRY(data_.CheckMayWrite(view, job->target, request.caller(), &target, WriteKind::kResize));
   TRY(CheckFlags(view, job->target, *target, FS_IMMUTABLE_FL | FS_APPEND_FL));
   const uint64_t length = SharedLength(request, source->size(), target->size());
   if (length == 0 && request.optional()) return {};

@@ -64,6 +64,11 @@ Status CheckExpected(View& view, Leases& leases, InodeId id, const Write& write,
       "another client changed the file after this client lost its lease; this client's unwritten data is discarded");
 }
 
+WriteKind KindOf(const pb::CommitWriteRequest& request) {
+  if (!request.overwrites()) return WriteKind::kAppend;
+  return request.end() == 0 && request.chunks().empty() ? WriteKind::kMerge : WriteKind::kOverwrite;
+}
+
 }  // namespace
 
 void DataOps::Register() {
@@ -78,7 +83,7 @@ void DataOps::Register() {
 
 // A session that has the file open had its permission checked at the open. Other callers need write permission now.
 Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode,
-                              bool overwrites) {
+                              WriteKind kind) {
   view.ActFor(&caller);
   TRY(view.WaitWhileBusy(id));
   TRY_ASSIGN(*inode, view.GetInode(id));
@@ -93,7 +98,7 @@ Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, 
   if (caller.squashed() && !opened && !IsCapable(caller, CAP_LINUX_IMMUTABLE)) {
     TRY(CheckFlags(view, id, **inode, FS_IMMUTABLE_FL));
   }
-  TRY(leases_.Write(view, SessionId(caller.session()), id, overwrites));
+  TRY(leases_.Write(view, SessionId(caller.session()), id, kind));
   view.LeaveCaches();  // leases_.Write has recalled the conflicting leases, so the commit need not
   // The bytes may have been buffered under a lease that was lost, after which another client has started the program.
   TRY(leases_.CheckUnused(view, SessionId(caller.session()), id, FileUse::kExecuting));
@@ -270,7 +275,8 @@ Status DataOps::PrepareTornEnd(View& view, InodeId id, uint64_t index) {
 Status DataOps::GrantWrite(View& view, const pb::GrantWriteRequest& request, pb::GrantWriteResponse& response) {
   InodeId id(request.inode());
   const pb::InodeRecord* inode = nullptr;
-  TRY(CheckMayWrite(view, id, request.caller(), &inode, request.overwrites()));
+  const WriteKind kind = request.overwrites() ? WriteKind::kOverwrite : WriteKind::kAppend;
+  TRY(CheckMayWrite(view, id, request.caller(), &inode, kind));
   TRY(CheckExpected(view, leases_, id, request, *inode));
   uint32_t count = std::min(std::max(request.count(), 1u), kMaxGrants);
   constexpr uint64_t kMaxChunks = kMaxFileSize / kChunkSize;
@@ -433,7 +439,7 @@ Status DataOps::NoteChunks(View& view, const pb::CommitWriteRequest& request, ui
 Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, pb::CommitWriteResponse& response) {
   InodeId id(request.inode());
   const pb::InodeRecord* inode = nullptr;
-  TRY(CheckMayWrite(view, id, request.caller(), &inode, request.overwrites()));
+  TRY(CheckMayWrite(view, id, request.caller(), &inode, KindOf(request)));
   TRY(CheckExpected(view, leases_, id, request, *inode));
   if (request.written_indices_size() != request.chunk_ids_size()) {
     return Fail(ErrorCode::kInvalidArgument, "the number of chunk ids must match the number of indices");

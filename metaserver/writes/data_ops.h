@@ -20,6 +20,7 @@ class Overwriters;
 class Repairer;
 class RoomMaker;
 class Truncator;
+enum class WriteKind;
 
 // Handles clients' requests about file data: where chunks are, permission to write them, new file sizes, and fsync.
 // Namespace thread; owner: ChunkService.
@@ -46,10 +47,8 @@ class DataOps : ChunkContext {
                      google::protobuf::RepeatedPtrField<pb::Extent>* extents);
 
   // Call first in an operation that changes a file's data. Checks that `id` is a regular file that the caller may
-  // write, recalls other clients' conflicting cache leases, and sets `*inode`. Pass false for `overwrites` if the
-  // caller only appends.
-  Status CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode,
-                       bool overwrites = true);
+  // write, recalls other clients' conflicting cache leases, and sets `*inode`.
+  Status CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, const pb::InodeRecord** inode, WriteKind kind);
   // Records that the file's next fsync must check the chunk at `index`.
   void NoteUnsynced(InodeId id, uint64_t index) { unsynced_.Marked(id, index, false); }
 

@@ -50,7 +50,7 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
 
   auto check = [&](View& view) -> Status {
     const pb::InodeRecord* inode = nullptr;
-    TRY(CheckMayWrite(view, id, request.caller(), &inode));
+    TRY(CheckMayWrite(view, id, request.caller(), &inode, WriteKind::kResize));
     // Check the immutable and append-only flags as Linux's vfs_fallocate() does. The kernel can't, because it does not
     // know the flags of files on a FUSE mount.
     TRY(CheckFlags(view, id, *inode, what == 0 ? FS_IMMUTABLE_FL : FS_IMMUTABLE_FL | FS_APPEND_FL));
@@ -60,7 +60,7 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
       return Fail(ErrorCode::kNoSpace, "there is not enough free space");
     }
     if (zero) view.MarkWritten(id);  // tell change feeds now, before any chunk is deleted
-    return leases_.Change(view, SessionId(request.caller().session()), id);
+    return {};
   };
   CO_TRY(co_await driver_.Execute(check));
 
@@ -70,8 +70,7 @@ Task<Result<TxnId>> DataOps::Fallocate(CallInfo, const pb::FallocateRequest& req
   }
   auto finish = [&](View& view) -> Status {
     const pb::InodeRecord* inode = nullptr;
-    TRY(CheckMayWrite(view, id, request.caller(), &inode));
-    TRY(leases_.Change(view, SessionId(request.caller().session()), id));
+    TRY(CheckMayWrite(view, id, request.caller(), &inode, WriteKind::kResize));
     TRY(DropCapability(view, id, *inode));
     if (!keep_size && end > inode->size()) {
       TRY(truncator_.ClearEnd(view, id));

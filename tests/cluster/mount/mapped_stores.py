@@ -10,6 +10,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from support.environment import SLOWNESS
+from support.program import Program
 from support.user_site import HOMES, UserSite, home
 from support.users import ANN, acting_as
 
@@ -109,6 +110,63 @@ class MappedStores(unittest.TestCase):
         with acting_as(ANN), open(self.paths[2], "r+b") as file:
             os.pwrite(file.fileno(), b"cc", 2)
         self.check(mappings, b"ABcc")
+
+
+class Resizes(unittest.TestCase):
+    """The kernel or the mount holds dirty pages back during a truncation or fallocate, also from a lease recall."""
+
+    ROUNDS = 40
+    RESIZES = {
+        "grow": "os.ftruncate(fd, (round + 3) * mmap.PAGESIZE)",
+        "shrink": "os.ftruncate(fd, 2 * mmap.PAGESIZE - round)",
+        "allocate": "os.posix_fallocate(fd, 0, (round + 3) * mmap.PAGESIZE)",
+        "punch": "assert libc.fallocate64(fd, 3, ctypes.c_int64(mmap.PAGESIZE), ctypes.c_int64(round + 1)) == 0",
+    }
+    site: UserSite
+    mounts: list[pathlib.Path]
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.site = cls.enterClassContext(UserSite())
+        cls.mounts = [cls.site.new_mount("-o", "noatime") for _ in range(2)]
+
+    def map_twice(self, name: str) -> list[Program]:
+        """Returns a program on each mount that has the first page of a new file in its `mapping`."""
+        programs = [self.site.program(home(mount)) for mount in self.mounts]
+        programs[0].do(f"fd = opened('{name}'); os.write(fd, b'.' * 2 * mmap.PAGESIZE); os.fsync(fd); os.close(fd)")
+        for program in programs:
+            program.do("import ctypes; libc = ctypes.CDLL(None)")
+            program.do(f"fd = opened('{name}'); mapping = mmap.mmap(fd, mmap.PAGESIZE); mapping[:]")
+        return programs
+
+    def race(self, write: str) -> None:
+        """One mount stores into the even bytes and resizes the file, while the other does `write` to the odd ones."""
+        for kind, resize in self.RESIZES.items():
+            name = f"{self._testMethodName}-{kind}"
+            a, b = programs = self.map_twice(name)
+            a.begin(f"for round in range({self.ROUNDS}): mapping[2 * round] = ord('A'); {resize}")
+            b.begin(f"for round in range({self.ROUNDS}): {write}")
+            self.assertEqual([program.answer() for program in programs], ["ok", "ok"], kind)
+            self.assertEqual([program.run("mapping.flush()") for program in programs], ["ok", "ok"], kind)
+            self.assertEqual(self.site.read(f"shoal:/{HOMES[ANN]}/{name}")[: 2 * self.ROUNDS], b"AB" * self.ROUNDS, kind)
+
+    def test_beside_writes(self) -> None:
+        self.race("os.pwrite(fd, b'B', 2 * round + 1); os.fsync(fd)")
+
+    def test_beside_stores(self) -> None:
+        self.race("mapping[2 * round + 1] = ord('B'); mapping.flush()")
+
+    def test_truncations_that_wait_for_each_other_report_what_they_lose(self) -> None:
+        programs = self.map_twice("both")
+        for number, program in enumerate(programs):
+            program.do(f"mapping[{number}] = ord('X')")
+        with self.site.frozen("metaserver"):
+            for number, program in enumerate(programs):
+                program.begin(f"os.ftruncate(fd, {3 + number} * mmap.PAGESIZE)")
+                program.await_blocked()
+        self.assertEqual([program.answer() for program in programs], ["ok", "ok"])
+        synced = [program.run("mapping.flush()") == "ok" for program in programs]
+        self.assertEqual([byte == ord("X") for byte in self.site.read(f"shoal:/{HOMES[ANN]}/both")[:2]], synced)
 
 
 class ManyPages(unittest.TestCase):
