@@ -2,6 +2,7 @@
 
 import array
 import ctypes
+import functools
 import mmap
 import os
 import pathlib
@@ -9,10 +10,12 @@ import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+from support.counted_mount import CountedMount
 from support.environment import SLOWNESS
 from support.program import Program
 from support.user_site import HOMES, UserSite, home
 from support.users import ANN, acting_as
+from support.wait import await_that
 
 MS_SYNC = 4
 
@@ -65,23 +68,24 @@ class MappedStores(unittest.TestCase):
             mapping.flush()
         self.check(mappings, b"ABC")
 
-    def count_bytes_written_for_many_stores(self) -> float:
-        a, _, _ = mappings = self.map_everywhere(b"." * 4000)
-        before = self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total")
-        a[::40] = b"A" * 100
-        with acting_as(ANN), open(self.paths[1], "r+b", buffering=0) as other:
-            os.pwrite(other.fileno(), b".", 1)  # makes the first mount write its dirty page back
-            os.fsync(other.fileno())
-        self.check(mappings, (b"A" + b"." * 39) * 100)
-        for mapping in mappings:
-            mapping.close()
-        return self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total") - before
-
     def test_the_bytes_between_many_stores_are_not_written(self) -> None:
-        # The kernel may write the dirty page back by itself, before the recall. The mount then takes the exclusive
-        # lease and rightly writes the whole page, so that attempt shows nothing.
-        attempts = (self.count_bytes_written_for_many_stores() for _ in range(3))
-        self.assertEqual(next((count for count in attempts if count != 4001), "always the whole page"), 101)
+        # The kernel may write a dirty page back at any time. If no recall has begun, the mount then takes the exclusive
+        # lease and rightly writes the whole page. So keep the mount frozen from the stores until the recall.
+        mount, path = CountedMount(self.site, "noatime"), f"shoal:/{HOMES[ANN]}/{self._testMethodName}"
+        a, b = (self.site.program(home(top)) for top in (mount.top, self.mounts[0]))
+        b.do(f"fd = opened('{self._testMethodName}'); os.write(fd, b'.' * 4000); os.fsync(fd)")
+        a.do(f"mapping = mmap.mmap(opened('{self._testMethodName}'), 0); mapping[:]")
+        written = self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total")
+        recalls = functools.partial(self.site.metric, "metaserver", "shoal_metaserver_lease_recalls_total")
+        before = recalls()
+        with self.site.frozen(mount.top.name):
+            a.do("mapping[::40] = b'A' * 100")
+            b.begin("os.pwrite(fd, b'.', 1); os.fsync(fd)")
+            await_that("a recall", lambda: recalls() > before)
+        self.assertEqual(b.answer(), "ok")
+        self.assertEqual(self.site.read(path), (b"A" + b"." * 39) * 100)
+        self.assertEqual(mount.requests()["WRITE"], 1, "write-backs by the kernel")
+        self.assertEqual(self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total") - written, 101)
 
     def test_columns_of_an_array_that_are_synced_at_once(self) -> None:
         numbers = array.array("d", range(3 * 200_000))
@@ -148,7 +152,8 @@ class Resizes(unittest.TestCase):
             b.begin(f"for round in range({self.ROUNDS}): {write}")
             self.assertEqual([program.answer() for program in programs], ["ok", "ok"], kind)
             self.assertEqual([program.run("mapping.flush()") for program in programs], ["ok", "ok"], kind)
-            self.assertEqual(self.site.read(f"shoal:/{HOMES[ANN]}/{name}")[: 2 * self.ROUNDS], b"AB" * self.ROUNDS, kind)
+            stored = self.site.read(f"shoal:/{HOMES[ANN]}/{name}")
+            self.assertEqual(stored[: 2 * self.ROUNDS], b"AB" * self.ROUNDS, kind)
 
     def test_beside_writes(self) -> None:
         self.race("os.pwrite(fd, b'B', 2 * round + 1); os.fsync(fd)")

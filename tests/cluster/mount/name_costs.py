@@ -1,5 +1,4 @@
 """Counts the kernel's requests to a mount, and the mount's to the metaserver, as names are made, listed and removed."""
-import collections
 import concurrent.futures
 import itertools
 import operator
@@ -7,34 +6,19 @@ import os
 import pathlib
 import re
 import time
-import urllib.request
 from collections.abc import Iterator
 
 import pytest
 
 from support.cluster_site import Site
-from support.dev_cluster import free_address
+from support.counted_mount import CountedMount
 from support.wait import await_that
 
 PAGE = 1024  # directory entries that a mount fetches in one request
 
 
-class Counted:
-    """A new mount, with nothing cached, and access to its metrics."""
-
-    def __init__(self, site: Site, left_out: str = "", source: str = "") -> None:
-        self.address = free_address()
-        self.top = site.new_mount("-o", f"http={self.address}", source=source, SHOAL_TEST_LEAVE_OUT=left_out)
-
-    def metrics(self) -> str:
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with direct.open(f"http://{self.address}/metrics") as page:
-            return str(page.read().decode())
-
-    def requests(self) -> collections.Counter[str]:
-        """Returns the number of FUSE requests that the kernel has sent to the mount, by operation."""
-        found = re.findall(r'^shoal_mount_request_seconds_count\{op="(\w+)"\} (\d+)$', self.metrics(), re.M)
-        return collections.Counter({request: int(count) for request, count in found})
+class Counted(CountedMount):
+    """A mount that also counts its asynchronous operations and prefetches."""
 
     def early_calls(self) -> int:
         return int(re.findall(r"^shoal_client_early_calls_total (\d+)$", self.metrics(), re.M)[0])
