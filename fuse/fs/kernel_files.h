@@ -82,6 +82,8 @@ class KernelFiles {
   // mapping. `tar --sparse` would take such a file for one big hole. So the kernel must not cache these attributes, and
   // must write its dirty pages back before it is given the attributes.
   bool MayHideStores(const client::Attr& attr) const;
+  // Returns whether the kernel may cache `attr`, as far as the file's pages are concerned (MayHideStores, WatchesEnd).
+  bool MayCache(const client::Attr& attr) const;
   // Returns whether the size that the kernel has for the file is known to be at least the true size.
   bool IsSized(const KernelFile& file) const;
   // Raises the kernel's size of the file. Unless IsSized is true, call it before answering a READ that fills pages up

@@ -3,8 +3,10 @@
 
 #include <algorithm>
 
+#include "fuse/fs/convert.h"
 #include "fuse/fs/kernel_files.h"
 #include "fuse/fs/mount_fs.h"
+#include "fuse/kernel/file_steps.h"
 
 namespace shoal::fuse {
 namespace {
@@ -13,6 +15,8 @@ namespace {
 // a write extends the file at the same time.
 constexpr Duration kSetPermissionsWithin = 1s;
 constexpr int kTriesWithoutPause = 4;
+// A file that nobody has open here no longer counts as growing once it has been unchanged for this long.
+constexpr std::chrono::nanoseconds kAtRestAfter = 10s;
 
 // Returns whether to delay the answer to `call` until the mount has set the file's permissions in the kernel, which
 // it does with a lookup of its own. stat(2) need not wait, as it checks no permissions of the file. link(2) must not,
@@ -33,6 +37,11 @@ bool KernelFiles::IsSized(const KernelFile& file) const {
 bool KernelFiles::MayHideStores(const client::Attr& attr) const {
   const KernelFilePtr file = attr.allocated_bytes == 0 && attr.size > 0 ? Find(attr.inode) : nullptr;
   return file && file->MayBeMapped();
+}
+
+bool KernelFiles::MayCache(const client::Attr& attr) const {
+  const KernelFilePtr file = S_ISREG(attr.mode) ? Find(attr.inode) : nullptr;
+  return !file || !(WatchesEnd(*file, attr.size) || MayHideStores(attr));
 }
 
 Task<void> KernelFiles::Prepare(client::Attr* attr, uint32_t thread, Use use) {
@@ -64,6 +73,7 @@ Task<void> KernelFiles::Prepare(client::Attr* attr, uint32_t thread, Use use) {
                           (use == Use::kRead || !HasNewAccess(*file, *attr) || call.IsStat());
       if (raises) co_await Raise(*file, *attr, clock);
     }
+    if (use == Use::kRead && WatchesEnd(*file, attr->size)) fs_.caches().GivesEnd(inode, thread);
   }
   if (!fs_.engine().HeldSince(inode, clock)) attr->leased = false;
 }
@@ -86,6 +96,8 @@ void KernelFiles::Told(const client::Attr& attr, uint32_t thread, bool forced) {
     return;
   }
   KernelFile::SizeBounds& size = fs_.sizes().BoundsOf(file, attr.size);
+  if (!forced) RecordSize(file, attr.size);
+  if (file.handles.all == 0 && attr.ctime_ns < WallNanoseconds() - kAtRestAfter.count()) file.pages.grows = false;
   const bool lowers = !forced && attr.size < size.most && file.pages.used;
   size.lowered |= lowers;
   size.most = forced && file.in_flight.stores.empty() ? attr.size : std::max(size.most, attr.size);

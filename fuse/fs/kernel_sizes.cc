@@ -12,6 +12,7 @@
 #include "common/os/mount_info.h"
 #include "common/os/system_calls.h"
 #include "fuse/fs/mount_fs.h"
+#include "fuse/kernel/file_steps.h"
 #include "fuse/mounting/mount_table.h"
 #include "fuse/proc/own_threads.h"
 
@@ -88,6 +89,7 @@ bool KernelSizes::BeginStore(KernelFile& file, uint64_t size) {
   auto& stores = file.in_flight.stores;
   std::erase_if(stores, [](const auto& one) { return one->sent->done; });
   if (stores.size() >= kMaxStores) return false;
+  RecordSize(file, size);
   file.Reaches(size);
   const KernelFile::Store store{.sent = notifier.Extend(fs_.NodeOf(file.inode), size), .size = size};
   stores.push_back(std::make_shared<KernelFile::Store>(store));

@@ -86,6 +86,7 @@ Steps After(const KernelFile& file, const Change& change, KernelTraits kernel) {
 void RecordOutcome(KernelFile& file, const Change& change) {
   if (!change.outcome || change.keeps_size || change.kind == Kind::kTruncate) return;
   const Extent written = change.outcome->extent;
+  if (written.length() > 0 && change.kind == Kind::kDirect) RecordSize(file, written.end);
   if (written.length() > 0) file.Reaches(change.offset + written.length());
   if (change.kind != Kind::kDirect || !file.pages.used) return;
   std::optional<KernelFile::DirectWrite>& last = file.in_flight.last_direct;
@@ -95,6 +96,12 @@ void RecordOutcome(KernelFile& file, const Change& change) {
   // While a direct write extends the file, the kernel may take the file size from another reply instead. So record the
   // new size; the size cached in the kernel counts as unknown until the mount has raised it to this value.
   if (change.outcome->last && file.size) file.size->written = written.end;
+}
+
+void RecordSize(KernelFile& file, uint64_t size) { file.pages.grows |= file.size && size > file.size->most; }
+
+bool WatchesEnd(const KernelFile& file, uint64_t size) {
+  return file.pages.grows && file.pages.used && size % PageSize() != 0;
 }
 
 Extent RangeToDrop(const KernelFile& file, const Change& change) {

@@ -99,6 +99,16 @@ Steps After(const KernelFile& file, const Change& change, KernelTraits kernel);
 // Records in `file` the size and the written range that the kernel will learn from the reply to `change`. Call it once
 // the change is made, and before calling After().
 void RecordOutcome(KernelFile& file, const Change& change);
+// Records in `file` that the kernel is about to learn the size `size`, which another mount or a direct write has set.
+// Call it before raising SizeBounds::most.
+void RecordSize(KernelFile& file, uint64_t size);
+// Returns whether the mount must know each thread that reads across the end of the file, which has `size` bytes.
+//
+// A reader first takes the last page, which is padded with zeros, and then reads the file's size (filemap_read in
+// Linux's mm/filemap.c). If it is preempted in between while the file grows, it takes the padding for data, and no
+// invalidation can stop it. But such a read begins with a GETATTR unless the kernel has cached the attributes. So the
+// mount lets the kernel cache none, and each invalidation of pages waits for the threads that have asked.
+bool WatchesEnd(const KernelFile& file, uint64_t size);
 // Returns the byte range of the cached pages that the kernel must invalidate for `change` (Step::kDrop).
 Extent RangeToDrop(const KernelFile& file, const Change& change);
 // Shrinks the range that `file` records as cached, after the pages in `dropped` were invalidated. Does nothing if the

@@ -79,6 +79,8 @@ struct KernelFile {
     // that the kernel might have zeroed beyond the outdated size; 0 if never.
     uint64_t safe_since = 0;
     bool copied = false;  // copy_file_range wrote the file, and no open or read has used the page cache since
+    // True if the file has lately become longer on another mount, or by a direct write here. See WatchesEnd.
+    bool grows = false;
   };
 
   // Counts of the file's open handles.

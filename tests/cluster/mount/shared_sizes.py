@@ -13,8 +13,9 @@ import unittest
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
+from support.counted_mount import CountedMount
 from support.user_site import UserSite, home
-from support.users import ANN, acting_as
+from support.users import ANN, ROOT, acting_as
 
 RECORD = 1001
 FORK = multiprocessing.get_context("fork")
@@ -190,6 +191,25 @@ class SharedSizes(unittest.TestCase):
                 os.pwrite(a, record(at, 100), at)
                 time.sleep(0.002)  # pause as a logger would, so that the lease changes mounts for each append
         self.assertNotIn(0, self.path(1).read_bytes())
+
+    def test_the_mount_hears_of_each_read_across_the_end_of_a_growing_file(self) -> None:
+        """Only then can it wait for a reader that is preempted while it holds the last page (WatchesEnd)."""
+        with acting_as(ROOT):
+            mount = CountedMount(self.site, "noatime")
+        for name, appender in ("elsewhere", self.mounts[0]), ("here", home(mount.top)):
+            self.path(0, name).write_bytes(record(0))
+            reader = self.enterContext(open(home(mount.top) / self.path(0, name).name, "rb", buffering=0))
+
+            def count_requests(fd: int = reader.fileno()) -> int:
+                before = mount.requests()["GETATTR"]
+                for _ in range(20):
+                    os.pread(fd, 3 * RECORD, 0)
+                return mount.requests()["GETATTR"] - before
+
+            self.assertLess(count_requests(), 20, name)
+            with open(appender / self.path(0, name).name, "ab", buffering=0) as log:
+                log.write(record(1))
+            self.assertGreaterEqual(count_requests(), 20, name)
 
     def test_followers_read_no_zeros_while_their_own_mount_appends_through_to_the_servers(self) -> None:
         self.open(0)

@@ -28,6 +28,12 @@ std::string FakeKernel::Run(int events) {
   return size_told_ && size_ < stored_size_ ? "the kernel takes the file for shorter" : "";
 }
 
+std::string FakeKernel::RunAppends(int events, bool watches) {
+  only_appends_ = true;
+  watches_ = watches;
+  return Run(events);
+}
+
 // Runs one action of one simulated thread. Returns false if no thread can make progress. Newer threads usually go
 // first, so that a whole write can happen between two actions of an older thread.
 bool FakeKernel::Advance() {
@@ -43,7 +49,16 @@ bool FakeKernel::Advance() {
   return threads_.size() > order.size();  // a blocked thread that has started a writeback counts as progress
 }
 
+void FakeKernel::BeginAppendEvent() {
+  const uint64_t event = Below(8);
+  if (event < 3) Read(size_ / kPerPage);
+  else if (event < 6) ReadEnd();
+  else if (event < 7) AppendElsewhere();
+  else if (!pending_) BeginChange(Change::Kind::kDirect, true);
+}
+
 void FakeKernel::BeginEvent() {
+  if (only_appends_) return BeginAppendEvent();
   const uint64_t cell = Below(kCells), event = Below(12);
   if (truncating_) return;
   if (event < 4) Read(cell / kPerPage);
@@ -56,6 +71,7 @@ void FakeKernel::BeginEvent() {
 // Returns a description of a wrong size or cell value in the kernel's cache, or "". A cell that is being written may
 // show its new value, or its old one if it was within the file before the write.
 std::string FakeKernel::Check() const {
+  if (!misread_.empty()) return misread_;
   if (truncating_) return "";
   if (size_ > stored_size_) return "the kernel takes the file for longer";
   for (uint64_t cell = 0; cell < size_; ++cell) {
@@ -94,6 +110,45 @@ void FakeKernel::Read(uint64_t page) {
     return true;
   };
   threads_.push_back({serve, take});
+}
+
+// Simulates a read(2) across the end of the file, which takes the cached last page and only later reads the size. The
+// mount can't protect a reader that begins before the file has grown here, so the model has no such readers.
+void FakeKernel::ReadEnd() {
+  struct Reader {
+    bool watched = false;
+    uint64_t first = 0;
+    std::optional<Page> page;
+  };
+  const auto reader = std::make_shared<Reader>();
+  const auto take = [=, this] {
+    if (!UpdateAttributes(&reader->watched)) return false;
+    reader->first = size_ / kPerPage * kPerPage;
+    if (file_.pages.grows && pages_.contains(size_ / kPerPage)) reader->page = pages_[size_ / kPerPage];
+    return true;
+  };
+  const auto copy = [=, this] {
+    for (uint64_t at = 0; reader->page && at < kPerPage && reader->first + at < size_; ++at) {
+      if (reader->page->cells[at] == 0) misread_ = fmt::format("cell {} reads as padding", reader->first + at);
+    }
+    watched_readers_ -= reader->watched ? 1 : 0;
+    return true;
+  };
+  threads_.push_back({take, copy});
+}
+
+// Simulates the GETATTR with which a read across the end begins, unless the attributes are cached. Sets `*watched` if
+// the mount will wait for the reader. Returns false if the answer must wait, as in KernelFiles::Settle.
+bool FakeKernel::UpdateAttributes(bool* watched) {
+  if (attributes_cached_) return true;
+  if (pending_ && size_ < stored_size_ && (!DropPages(pending_->cells) || watched_readers_ > 0)) return false;
+  RecordSize(file_, Bytes(stored_size_));
+  file_.Reaches(Bytes(stored_size_));
+  size_ = stored_size_;
+  *watched = watches_ && WatchesEnd(file_, Bytes(size_));
+  watched_readers_ += *watched ? 1 : 0;
+  attributes_cached_ = !*watched;
+  return true;
 }
 
 // Simulates a write to one cell through a shared mapping. Does nothing while the kernel's file size is outdated,
@@ -178,6 +233,7 @@ bool FakeKernel::Send() {
 bool FakeKernel::TakeAnswer() {
   const Change& change = pending_->change;
   if (!change.outcome) return true;
+  attributes_cached_ = false;
   const Extent cells = CellsOf(change.extent());
   if (change.kind == Change::Kind::kTruncate) {
     if (!reading_.empty()) return false;
@@ -212,13 +268,29 @@ void FakeKernel::ChangeElsewhere() {
   }});
 }
 
+// Simulates another mount that appends a cell, after a lease recall has invalidated the pages and attributes here.
+void FakeKernel::AppendElsewhere() {
+  threads_.push_back({[this] {
+    if (pending_ || !DropPages({0, kCells}) || watched_readers_ > 0) return false;
+    attributes_cached_ = size_told_ = false;
+    if (stored_size_ == kCells) return true;
+    stored_[stored_size_] = expected_[stored_size_] = ++values_;
+    expected_size_ = ++stored_size_;
+    return true;
+  }});
+}
+
 // ---- the mount ----
 
 void FakeKernel::BeginChange() {
   using enum Change::Kind;
   constexpr std::array kKinds = {kCached, kCached, kDirect, kDirect, kDirect, kZero, kCopy, kTruncate};
   const Change::Kind kind = kKinds[Below(kKinds.size())];
-  const bool append = (kind == kCached || kind == kDirect) && Below(3) == 0;
+  BeginChange(kind, (kind == kCached || kind == kDirect) && Below(3) == 0);
+}
+
+void FakeKernel::BeginChange(Change::Kind kind, bool append) {
+  using enum Change::Kind;
   const uint64_t length = 1 + Below(5), offset = append ? size_ : Below(kCells), place = append ? stored_size_ : offset;
   if (place + length > kCells || (kind == kZero && offset + length > size_)) return;
   // While a notification is raising the kernel's file size, the model can't tell which offset the kernel would use, so
@@ -271,7 +343,7 @@ void FakeKernel::AddSteps(Thread* thread, bool before) {
         [=, this] { return !*needed || (step == Step::kDrop ? DropPages(CellsOf(drop->first)) : RunStep(step)); });
     if (step != Step::kDrop) continue;
     thread->emplace_back([=, this] {
-      if (*needed && queued_ > 0) return false;
+      if (*needed && (queued_ > 0 || watched_readers_ > 0)) return false;
       if (*needed) RecordDrop(file_, drop->first, drop->second);
       return true;
     });

@@ -29,6 +29,9 @@ class FakeKernel {
   // Starts up to `events` random operations, and runs them to their end. Returns a description of the first fault
   // found, such as wrong bytes, a wrong size or a deadlock, or "" if there is none.
   std::string Run(int events);
+  // The same for a file that only grows, by direct appends here and on another mount, while readers that may be
+  // preempted follow its end. Unless `watches` is set, the mount ignores WatchesEnd.
+  std::string RunAppends(int events, bool watches);
 
  private:
   static constexpr uint64_t kPerPage = 4, kCells = 4 * kPerPage;
@@ -50,20 +53,25 @@ class FakeKernel {
   uint64_t Below(uint64_t limit) { return random_() % limit; }
   bool Advance();
   void BeginEvent();
+  void BeginAppendEvent();
   std::string Check() const;
 
   // These simulate the kernel.
   void Read(uint64_t page);
+  void ReadEnd();
+  bool UpdateAttributes(bool* watched);
   void Store(uint64_t cell);
   void WriteBack(uint64_t page);
   bool DropPages(Extent cells);
   void ZeroInPage(uint64_t from, uint64_t to);
   bool Send();
   bool TakeAnswer();
-  // Simulates another mount that rewrites the file.
+  // These simulate another mount.
   void ChangeElsewhere();
+  void AppendElsewhere();
   // These simulate the mount that is under test.
   void BeginChange();
+  void BeginChange(Change::Kind kind, bool append);
   void AddSteps(Thread* thread, bool before);
   bool RunStep(Step step);
   bool Execute();
@@ -86,6 +94,11 @@ class FakeKernel {
   bool size_told_ = true;  // the kernel has the file's true size, or a notification with it is on its way
   bool may_zero_ = false;  // a thread got a reply with a smaller file size, and has yet to zero the page beyond it
   bool truncating_ = false;
+
+  bool only_appends_ = false, watches_ = false;  // see RunAppends
+  bool attributes_cached_ = false;
+  int watched_readers_ = 0;  // number of unfinished reads across the end that the mount knows of
+  std::string misread_;      // describes a read that has returned wrong bytes
 
   KernelFile file_{InodeId(7)};
 };

@@ -22,6 +22,20 @@ std::string Search(uint64_t first_seed, uint64_t histories, std::optional<Step> 
 
 TEST(FakeKernel, NoOrderOfEventsShowsWrongBytes) { EXPECT_EQ(Search(test::TestSeed() << 16, 5000, std::nullopt), ""); }
 
+// Like Search, for readers that follow the end of a growing file.
+std::string SearchAppends(uint64_t first_seed, bool watches) {
+  for (uint64_t seed = first_seed; seed < first_seed + 3000; ++seed) {
+    const KernelTraits traits{.keeps_overwritten = (seed & 1) != 0};
+    const std::string fault = FakeKernel(seed, traits, false, std::nullopt).RunAppends(60, watches);
+    if (!fault.empty()) return "history " + std::to_string(seed) + ": " + fault;
+  }
+  return "";
+}
+
+TEST(FakeKernel, NoPreemptedReaderTakesPaddingForData) { EXPECT_EQ(SearchAppends(test::TestSeed() << 16, true), ""); }
+
+TEST(FakeKernel, WatchingTheEndIsNeeded) { EXPECT_TRUE(SearchAppends(0, false).ends_with("reads as padding")); }
+
 // Leaving out any one of the mount's cache-maintenance steps must cause a fault. The exception is Step::kAwaitProbe: it
 // protects lookups by which the mount sets the kernel's attributes, and the model has no such lookups.
 TEST(FakeKernel, EachStepIsNeeded) {
