@@ -14,6 +14,10 @@ namespace {
 // The most times that a recall repeats an invalidation or a flush. Constant reads could otherwise refill the cache
 // forever.
 constexpr int kDropRounds = 100;
+// A program that keeps storing into a mapping would dirty new pages in each of those rounds. So in these rounds, reads
+// wait. The wait is limited, because the invalidation may be blocked by a read that the mount has not received.
+constexpr int kFirstRoundWithoutReads = 2, kLastRoundWithoutReads = 9;
+constexpr Duration kReadsHeldBack = 250ms;
 constexpr Duration kLongestTurn = 10ms, kTurnIdle = 1ms;
 constexpr size_t kMaxContended = 10'000;
 constexpr uint64_t kLargestPage = 64 << 10;  // the largest page size that a kernel may use
@@ -327,6 +331,14 @@ Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) 
   for (int round = 0; round < kDropRounds && drop; ++round) {
     if (!state->lease.HoldsPages() && !state->IsClean()) co_await writer_.Flush(state);
     const uint64_t reads = state->lease.reads_answered();
+    std::unique_ptr<EventLoop::Timer> resume;
+    if (state->stored_by_mapping && round >= kFirstRoundWithoutReads && round <= kLastRoundWithoutReads) {
+      ServeReads(state->inode, false);
+      resume = core_.loop.RunAfter(kReadsHeldBack, [this, &state] {
+        ServeReads(state->inode, true);
+        state->progress.WakeAll();
+      });
+    }
     co_await caches_->Drop(state->inode, directory);
     drop = state->lease.reads_answered() != reads;
     ServeReads(state->inode, drop);
@@ -390,9 +402,8 @@ void LeaseKeeper::Discard(const StatePtr& state) {
 
 void LeaseKeeper::DiscardPages(const StatePtr& state) {
   if (!caches_) return;
-  state->lease.Lose(state->attr, false, true);
+  invalidations_->LosePages(*state);
   state->lease.DiscardPages();
-  DropCaches(state->inode, false);
 }
 
 Task<void> LeaseKeeper::DiscardUnstored(StatePtr state) {

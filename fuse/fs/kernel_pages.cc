@@ -32,6 +32,14 @@ NotificationPtr FindBlocked(KernelFile& file, std::optional<int64_t> page) {
   return found == drops.end() ? nullptr : found->sent;
 }
 
+std::vector<Extent> RangesOfWaitingReads(const KernelFile& file) {
+  std::vector<Extent> ranges;
+  for (const KernelFile::PageRead& read : file.in_flight.reads) {
+    if (read.unanswered()) ranges.push_back(WholePages(read.extent));
+  }
+  return ranges;
+}
+
 }  // namespace
 
 KernelPages::KernelPages(MountFs& fs) : fs_(fs), written_back_(fs.loop()) {}
@@ -40,6 +48,10 @@ KernelPages::KernelPages(MountFs& fs) : fs_(fs), written_back_(fs.loop()) {}
 // waiting for a lease that another mount holds, so waiting for the page could deadlock. Such a page has no readable
 // data, so it is enough to drop all other pages. (If the page had been read before, it is not locked, and is dropped at
 // once.)
+//
+// The pages of a read that waits in the engine are locked and empty too, and a recall may hold that read back until the
+// drop has ended. If the engine answers it after all, the recall repeats the drop. Nothing repeats the drop of an
+// outdated file, so that one waits for all reads.
 //
 // A blocked invalidation of one page or of the whole file is not sent again, except during a truncation. Each occupies
 // a thread of the Notifier, so a busy writer would otherwise tie up all of them.
@@ -50,9 +62,13 @@ Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
   const bool was_given = fs_.caches().HasGivenEnd(inode);
   Notifications calls, locked;
   std::vector<int64_t> spared;
-  for (;;) {
+  std::vector<Extent> spared_reads;
+  for (bool is_slow = false;; is_slow = true) {
     std::vector<int64_t> pages = PagesOfWaitingWrites(inode);
-    if (!pages.empty() && pages != spared) BeginAround(file, spared = std::move(pages), &calls, &locked, first);
+    std::vector<Extent> reads;
+    if (is_slow && !fs_.caches().IsOutdated(inode)) reads = RangesOfWaitingReads(file);
+    if ((!pages.empty() && pages != spared) || (!reads.empty() && reads != spared_reads))
+      BeginAround(file, spared = std::move(pages), &calls, &locked, first, spared_reads = std::move(reads));
     if (calls.empty() && !FindBlocked(file, std::nullopt)) calls = {BeginDrop(file, std::nullopt, first)};
     if (calls.empty()) co_await fs_.loop().Sleep(kLookAtDrops);
     else co_await notifier.Await(calls, kPageLocked);
@@ -173,18 +189,24 @@ std::vector<int64_t> KernelPages::PagesOfWaitingWrites(InodeId file) const {
 }
 
 void KernelPages::BeginAround(KernelFile& file, const std::vector<int64_t>& pages, Notifications* calls,
-                              Notifications* locked, int64_t first) {
+                              Notifications* locked, int64_t first, std::vector<Extent> reads) {
   Notifier& notifier = fs_.caches().notifier();
   const uint64_t node = fs_.NodeOf(file.inode);
   calls->clear();
-  int64_t next = first;
+  std::vector<Extent> gaps = std::move(reads);
   for (const int64_t page : pages) {
     const NotificationPtr blocked = FindBlocked(file, page);
     locked->push_back(blocked ? blocked : BeginDrop(file, page));
-    if (page > next) calls->push_back(notifier.DropPages(node, next * kPage, (page - next) * kPage));
-    next = std::max(next, page + 1);
+    gaps.push_back({static_cast<uint64_t>(page * kPage), static_cast<uint64_t>((page + 1) * kPage)});
   }
-  calls->push_back(notifier.DropPages(node, next * kPage, 0));
+  std::ranges::sort(gaps, {}, &Extent::begin);
+  int64_t next = first * kPage;
+  for (const Extent gap : gaps) {
+    const auto begin = static_cast<int64_t>(gap.begin);
+    if (begin > next) calls->push_back(notifier.DropPages(node, next, begin - next));
+    next = std::max(next, static_cast<int64_t>(gap.end));
+  }
+  calls->push_back(notifier.DropPages(node, next, 0));
 }
 
 }  // namespace shoal::fuse

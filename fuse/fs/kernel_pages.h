@@ -49,9 +49,10 @@ class KernelPages {
   // Starts to drop the page with the index `page`, or, if that is not given, all pages from the index `first` on.
   NotificationPtr BeginDrop(KernelFile& file, std::optional<int64_t> page, int64_t first = 0);
   // Starts to invalidate all pages from the index `first` on. Each of `pages` may be locked, and so gets a notification
-  // of its own, which is appended to `locked`. `calls` is set to the notifications for the ranges around those pages.
+  // of its own, which is appended to `locked`. `calls` is set to the notifications for the ranges around those pages,
+  // and around `reads`, which are left out.
   void BeginAround(KernelFile& file, const std::vector<int64_t>& pages, Notifications* calls, Notifications* locked,
-                   int64_t first = 0);
+                   int64_t first = 0, std::vector<Extent> reads = {});
 
   MountFs& fs_;
   WaitList written_back_;

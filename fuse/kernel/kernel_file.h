@@ -3,6 +3,8 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -122,6 +124,11 @@ struct KernelFile {
     std::optional<int64_t> page;  // index of the page being invalidated; none: all pages
     NotificationPtr sent;
   };
+  // A READ for the page cache that the engine has not completed. The kernel keeps its pages locked and empty.
+  struct PageRead {
+    Extent extent;
+    std::function<bool()> unanswered;  // returns false once the request has been failed, as when its caller is killed
+  };
   struct InFlight {
     // Total bytes of the direct writes that the client library (the engine) has not completed. The file size that the
     // engine reports may already include them.
@@ -135,6 +142,7 @@ struct KernelFile {
     NotificationPtr probe;
     uint32_t prober = 0;  // id of the thread that ran that lookup (`probe`)
     std::vector<Drop> drops;
+    std::list<PageRead> reads;  // kept only while the file may be mapped for writing
     // Byte ranges of changes that bypass the page cache, such as direct writes. Each range is listed until its cached
     // pages are invalidated. Those pages may still have the old bytes, so the mount skips these ranges when the kernel
     // writes the pages back.

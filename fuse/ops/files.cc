@@ -123,7 +123,7 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
 // reads that bypass the cache name a lock owner (fuse_send_read in Linux's fs/fuse/file.c).
 bool IsForPages(const FileHandle& file, const fuse_file_info& info) { return !file.direct || info.lock_owner == 0; }
 
-Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, bool for_pages) {
+Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, bool for_pages, bool locks_pages) {
   Using<FileHandle> use(fs, file);
   call.Arm();
   KernelFile& cached = *file->kernel;
@@ -131,7 +131,12 @@ Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, 
     fs.files().UsesPages(cached);
     cached.FillsPages({offset, offset + size});
   }
+  std::list<KernelFile::PageRead>& reads = cached.in_flight.reads;
+  auto listed = reads.end();
+  if (locks_pages && cached.MayBeMapped())
+    listed = reads.insert(listed, {{offset, offset + size}, [&call] { return call.waiting(); }});
   auto data = co_await fs.engine().Read(*file->handle, offset, size);
+  if (listed != reads.end()) reads.erase(listed);
   if (for_pages) fs.files().GivesPages(cached, file->leases);
   const client::InodeState& state = *file->handle->state();
   if (for_pages && data && !fs.files().IsSized(cached))
@@ -247,7 +252,7 @@ void ReadHandler(fuse_req_t req, fuse_ino_t, size_t size, off_t offset, fuse_fil
   FileHandle* file = FileOf(req, info);
   NoteUser(*file, req);
   fs.NoteRead(*file);
-  Read(fs, Call(fs, req), file, static_cast<uint64_t>(offset), size, IsForPages(*file, *info));
+  Read(fs, Call(fs, req), file, static_cast<uint64_t>(offset), size, IsForPages(*file, *info), info->lock_owner == 0);
 }
 
 void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off_t offset, fuse_file_info* info) {

@@ -87,6 +87,21 @@ class MappedStores(unittest.TestCase):
         self.assertEqual(mount.requests()["WRITE"], 1, "write-backs by the kernel")
         self.assertEqual(self.site.metric("chunkserver-1", "shoal_chunkserver_written_bytes_total") - written, 101)
 
+    def test_a_program_that_never_stops_storing(self) -> None:
+        a, b = (self.site.program(home(mount)) for mount in self.mounts[:2])
+        name, pages, writes = self._testMethodName, 64, 20
+        b.do(f"fd = opened('{name}'); os.write(fd, bytes({pages} * mmap.PAGESIZE)); os.fsync(fd)")
+        a.do(f"mapping = mmap.mmap(opened('{name}'), 0); over = threading.Event()")
+        a.do("def store(byte): mapping[:: mmap.PAGESIZE] = bytes([byte]) * (len(mapping) // mmap.PAGESIZE)")
+        a.do("def work(): [store(count % 251) for count, _ in enumerate(iter(over.is_set, True))]")
+        a.do("store(1); thread = threading.Thread(target=work); thread.start()")
+        for at in range(1, writes + 1):
+            b.do(f"os.pwrite(fd, b'B', {at}); os.fsync(fd)")
+            a.do("mapping[-1]")  # waits until this mount has the lease again
+        a.do("over.set(); thread.join(); store(ord('A')); mapping.flush()")
+        stored = self.site.read(f"shoal:/{HOMES[ANN]}/{name}")
+        self.assertEqual((stored[:: mmap.PAGESIZE], stored[1 : writes + 1]), (b"A" * pages, b"B" * writes))
+
     def test_columns_of_an_array_that_are_synced_at_once(self) -> None:
         numbers = array.array("d", range(3 * 200_000))
         mappings = self.map_everywhere(bytes(len(numbers) * numbers.itemsize))
