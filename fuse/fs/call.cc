@@ -25,6 +25,7 @@ Call::Call(MountFs& fs, fuse_req_t req)
     : fs_(&fs),
       req_(req),
       opcode_(fs.wire().opcode()),
+      locked_(fs.rename_sources().Began(opcode_, fs.wire().node())),
       umask_(fuse_req_ctx(req)->umask),
       statx_(fs.wire().statx),
       started_(std::chrono::steady_clock::now()),
@@ -38,6 +39,7 @@ Call::Call(Call&& other) noexcept
     : fs_(other.fs_),
       req_(std::exchange(other.req_, nullptr)),
       opcode_(other.opcode_),
+      locked_(other.locked_),
       umask_(other.umask_),
       statx_(other.statx_),
       started_(other.started_),
@@ -74,6 +76,7 @@ uint32_t Call::thread() const { return req_ ? static_cast<uint32_t>(fuse_req_ctx
 fuse_req_t Call::Take(int error) {
   if (listed_) fs_->RemoveInterrupted(this);
   listed_ = false;
+  if (req_) fs_->rename_sources().Ended(locked_);
   if (req_) fs_->Finished(opcode_, std::chrono::steady_clock::now() - started_, error);
   return std::exchange(req_, nullptr);
 }
@@ -100,9 +103,9 @@ bool Call::Fail(const shoal::Error& error) {
 NameLease::NameLease(MountFs& fs, InodeId parent) : fs_(fs), parent_(parent), since_(fs.engine().LeaseClock()) {}
 bool NameLease::Holds() const { return !fs_.nodes().Several(parent_) && fs_.engine().HeldSince(parent_, since_); }
 
-Duration NameLease::MayBeCached(const std::string& name, uint32_t thread) const {
+Duration NameLease::MayBeCached(const std::string& name, InodeId inode, uint32_t thread) const {
   if (name == client::kSnapshotListName) return {};  // it comes and goes without a recall
-  return Holds() ? fs_.caches().MayCache(parent_, name, thread, false) : Duration();
+  return Holds() ? fs_.caches().MayCache(parent_, name, inode, thread, false) : Duration();
 }
 
 bool Call::Entry(const client::Attr& attr, Duration named) {
@@ -116,6 +119,13 @@ bool Call::Entry(const client::Attr& attr, Duration named) {
   if (sent && !attr.leased && fs_->MayBePinned(attr)) fs_->pins().SearchSoon();
   if (sent && !attr.leased) fs_->removed().MayBeLost(attr, WallNanoseconds());
   return sent;
+}
+
+bool Call::Placeholder(const client::Attr& attr, uint64_t node) {
+  fuse_entry_param entry = ToEntry(*fs_, attr, {});
+  entry.ino = node;
+  entry.attr_timeout = 0;
+  return Reply(fuse_reply_entry, &entry);
 }
 
 bool Call::NoEntry(Duration named) {

@@ -50,8 +50,9 @@ class Call {
   bool Answer(const Status& status) { return status ? Ok() : Fail(status.error()); }
   // `named`: for so long the name may be cached (NameLease).
   bool Entry(const client::Attr& attr, Duration named);
-  bool NoEntry(Duration named);         // the name does not exist
-  bool Attr(const client::Attr& attr);  // of GETATTR, SETATTR, STATX
+  bool Placeholder(const client::Attr& attr, uint64_t node);  // an entry that is not cached (RenameSources)
+  bool NoEntry(Duration named);                               // the name does not exist
+  bool Attr(const client::Attr& attr);                        // of GETATTR, SETATTR, STATX
   bool Open(fuse_file_info* info);
   bool Create(const client::Attr& attr, Duration named, fuse_file_info* info);
   bool Written(size_t bytes);
@@ -77,6 +78,7 @@ class Call {
   MountFs* fs_;
   fuse_req_t req_;
   uint32_t opcode_;
+  InodeId locked_;  // the directory that the kernel may have locked for the request
   uint32_t umask_;
   bool statx_;
   bool arming_ = false;
@@ -93,8 +95,9 @@ class NameLease {
  public:
   NameLease(MountFs& fs, InodeId parent);
   bool Holds() const;
-  // The same for `name`, of which `thread` is about to be told: for how long the kernel may cache it.
-  Duration MayBeCached(const std::string& name, uint32_t thread) const;
+  // The same for `name`, of which `thread` is about to be told: for how long the kernel may cache it. `inode` is what
+  // the name leads to, if anything.
+  Duration MayBeCached(const std::string& name, InodeId inode, uint32_t thread) const;
 
  private:
   MountFs& fs_;

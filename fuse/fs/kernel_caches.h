@@ -42,6 +42,8 @@ class KernelCaches : public client::Caches {
   // Tests whether the kernel can expire cached names, using the directory of this mount at the path `directory`. Until
   // a test has succeeded, lease recalls wait for the names' timeouts. Returns false if the test could not be run there.
   Task<bool> ProbeExpiry(std::string directory, bool is_kernel_root);
+  // Returns whether Notifier::Barrier is known to wait for locks. It doesn't on the kernels that fail ProbeExpiry.
+  bool HasBarriers() const { return expiry_works_ || !kernel_.may_skip_lock; }
   // Returns whether an invalidation is waiting in the kernel, or for requests that the mount has not read yet.
   bool WaitsForKernel() const;
   // These invalidate a name, or a file's attributes and pages, which a crashed worker process may have changed. Call
@@ -57,7 +59,7 @@ class KernelCaches : public client::Caches {
   // Returns for how long the kernel may cache `name`, or 0 for not at all, and records the name so that it is expired
   // when the directory's lease ends. Call it before answering `thread`. `listed` says that the answer is a directory
   // listing.
-  Duration MayCache(InodeId directory, const std::string& name, uint32_t thread, bool listed);
+  Duration MayCache(InodeId directory, const std::string& name, InodeId inode, uint32_t thread, bool listed);
   // Records that `thread` has sent a new request, which proves that it has processed its previous answer.
   void Heard(uint32_t thread) {
     asker_ = thread;
@@ -135,7 +137,7 @@ class KernelCaches : public client::Caches {
   static constexpr Duration kNamesLocked = 50ms;
 
   Task<void> ExpireNames(InodeId directory);
-  Task<void> Expire(InodeId directory, std::vector<std::string> names);
+  Task<bool> Expire(InodeId directory, std::vector<std::string> names);
   Duration TimeLeft(InodeId directory) const;
   void InheritNames();
   Task<DirectoryMoves::Step> PlanMove(uint64_t directory, uint64_t parent, std::string name, Walker walker);

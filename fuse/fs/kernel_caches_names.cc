@@ -55,7 +55,7 @@ void KernelCaches::InheritNames() {
 // but skip negative dentries and names that are being looked up (from Linux commit c9ba789dad15 to the revert that
 // begins with c12bbaf7c2d1).
 Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root) {
-  if (!names_ || !kernel_.expires_names) {
+  if (!kernel_.expires_names) {
     // Stat the directory anyway. Until the kernel first fetches the root's attributes, it assumes that uid 0 owns the
     // root, and refuses a chmod by the real owner.
     co_await OnThread([&] { LookUpMissing(directory, "."); });
@@ -75,7 +75,8 @@ Task<bool> KernelCaches::ProbeExpiry(std::string directory, bool is_kernel_root)
   co_return true;
 }
 
-Duration KernelCaches::MayCache(InodeId directory, const std::string& name, uint32_t thread, bool listed) {
+Duration KernelCaches::MayCache(InodeId directory, const std::string& name, InodeId inode, uint32_t thread,
+                                bool listed) {
   // Before the mount expires a name, it waits until the thread that asked for the name has processed the answer. It
   // can't observe threads in other pid namespaces (id 0), so their names get no cache time. Names in a directory
   // listing are the exception: the kernel holds the directory's lock until it has processed the listing, and expiry
@@ -84,7 +85,7 @@ Duration KernelCaches::MayCache(InodeId directory, const std::string& name, uint
   const SteadyTime now = std::chrono::steady_clock::now();
   NameTimeouts timeouts = expiry_works_ ? kWithExpiry : kWithoutExpiry;
   timeouts = {std::min(timeouts.first, longest_name_), std::min(timeouts.again, longest_name_)};
-  const Duration timeout = cached_.Add(directory, name, now, timeouts);
+  const Duration timeout = cached_.Add(directory, name, now, timeouts, inode);
   if (timeout > Duration() && thread != 0) answered_.Add(thread, directory, timeout);
   return timeout;
 }
@@ -107,6 +108,7 @@ bool KernelCaches::Moved(InodeId from, const std::string& name, InodeId to, cons
 
 Task<void> KernelCaches::ExpireNames(InodeId directory) {
   while (!expiring_.insert(directory).second) co_await notifier_.changed().Wait();
+  bool timed_out = !expiry_works_;
   while (true) {
     co_await answered_.Await(directory);
     std::vector<std::string> names = cached_.Take(directory, std::chrono::steady_clock::now());
@@ -114,10 +116,11 @@ Task<void> KernelCaches::ExpireNames(InodeId directory) {
     // that we gave them there. While we waited, a rename may have brought in a cached name, or a thread may have got an
     // answer to a removal.
     if (names.empty() && !answered_.AnyIn(directory)) break;
-    if (kernel_.expires_names) co_await Expire(directory, std::move(names));
+    if (kernel_.expires_names && !co_await Expire(directory, std::move(names))) timed_out = true;
     const auto left = [&] { return LeftInTicks(cached_.Until(directory)); };
     while (!expiry_works_ && left() > Duration()) co_await WaitFor(1ms + left());
   }
+  if (timed_out) fs_.rename_sources().TimedOut(directory, cached_.Expiring(directory));
   cached_.Expired(directory);
   expiring_.erase(directory);
   notifier_.changed().WakeAll();
@@ -136,7 +139,8 @@ Task<void> KernelCaches::ExpireName(InodeId directory, std::string name) {
   co_await ExpireNames(directory);
 }
 
-Task<void> KernelCaches::Expire(InodeId directory, std::vector<std::string> names) {
+// Returns false if the directory has stayed locked until the names timed out.
+Task<bool> KernelCaches::Expire(InodeId directory, std::vector<std::string> names) {
   while (!names.empty()) {
     const size_t count = std::min(names.size(), kNamesAtOnce);
     std::vector<std::string> some(std::make_move_iterator(names.end() - static_cast<ptrdiff_t>(count)),
@@ -151,8 +155,9 @@ Task<void> KernelCaches::Expire(InodeId directory, std::vector<std::string> name
     DropAttributes(directory);
     while (!AreDone(calls) && TimeLeft(directory) > Duration())
       co_await notifier_.Await(calls, 1ms + TimeLeft(directory));
-    if (!AreDone(calls)) co_return;  // all the names have timed out by now
+    if (!AreDone(calls)) co_return false;
   }
+  co_return true;
 }
 
 Duration KernelCaches::TimeLeft(InodeId directory) const { return LeftInTicks(cached_.Until(directory)); }

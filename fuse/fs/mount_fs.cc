@@ -55,6 +55,10 @@ const char* OpcodeName(uint32_t opcode) {
   // clang-format on
 }
 
+uint64_t Wire::node() const {
+  return size < sizeof(fuse_in_header) ? 0 : reinterpret_cast<const fuse_in_header*>(buffer.data())->nodeid;
+}
+
 uint32_t Wire::opcode() const {
   if (size < sizeof(fuse_in_header)) return 0;
   return reinterpret_cast<const fuse_in_header*>(buffer.data())->opcode;
@@ -215,6 +219,7 @@ void MountFs::ReleaseAll() {
   follower_.Stop();
   pins_.Stop();
   raced_.Stop();
+  rename_sources_.Stop();
   working_dirs_.Stop();
 }
 
@@ -222,6 +227,7 @@ Task<void> MountFs::Drain() {
   interrupt_timer_.reset();
   while (ops_ > 0) co_await idle_.Wait();
   raced_.Stop();
+  rename_sources_.Stop();
   co_await follower_.Join();
   co_await pins_.Join();
   co_await working_dirs_.Join();

@@ -31,6 +31,7 @@
 #include "fuse/fs/locked_mappings.h"
 #include "fuse/fs/pinned_files.h"
 #include "fuse/fs/raced_names.h"
+#include "fuse/fs/rename_sources.h"
 #include "fuse/fs/size_follower.h"
 #include "fuse/fs/working_dirs.h"
 #include "fuse/kernel/dir_packer.h"
@@ -120,6 +121,7 @@ struct Wire : RawRequest {
   bool ready = false;         // INIT was answered
 
   uint32_t opcode() const;
+  uint64_t node() const;
   // Returns whether the request asks to clear the set-id bits (HANDLE_KILLPRIV_V2). libfuse 3.14 doesn't pass that on.
   bool KillSuidSgid() const;
 };
@@ -165,6 +167,7 @@ class MountFs {
   DatabaseGuard& databases() { return databases_; }
   PinnedFiles& pins() { return pins_; }
   RacedNames& raced() { return raced_; }
+  RenameSources& rename_sources() { return rename_sources_; }
   Removed& removed() { return removed_; }
   WorkingDirs& working_dirs() { return working_dirs_; }
   SyncHook& sync_hook() { return sync_hook_; }
@@ -313,6 +316,7 @@ class MountFs {
   DatabaseGuard databases_{*this, loop_, engine_};
   PinnedFiles pins_{*this};
   RacedNames raced_{*this};
+  RenameSources rename_sources_{*this};
   Removed removed_;
   WorkingDirs working_dirs_;
   SyncHook sync_hook_;

@@ -60,15 +60,6 @@ Task<Result<client::Attr>> RacedNames::Lookup(const client::Cred& cred, InodeId 
     if (thread != 0) walker.repeats_until = is_last ? SteadyTime() : std::chrono::steady_clock::now() + kRepeatTakes;
     break;
   }
-  Walker& walker = WalkerOf(thread);
-  const bool has_one_name = attr && !S_ISDIR(attr->mode) && attr->nlink == 1;
-  const bool moved = has_one_name && walker.found == attr->inode && (walker.parent != parent || walker.name != name);
-  walker.found = attr ? attr->inode : InodeId();
-  walker.parent = parent;
-  walker.name = name;
-  if (!moved || thread == 0) co_return attr;
-  const SystemCall call = co_await fs_.processes().CallOf(thread);
-  if (!call.known() || call.IsRename()) co_return Fail(ErrorCode::kStale, "it was renamed meanwhile");
   co_return attr;
 }
 

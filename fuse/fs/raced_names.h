@@ -1,4 +1,4 @@
-// RacedNames: handles the races in which another mount changes a name between two FUSE requests of one system call.
+// RacedNames: handles the race in which another mount replaces a file between two FUSE requests of one system call.
 #pragma once
 
 #include <array>
@@ -16,15 +16,9 @@ namespace shoal::fuse {
 
 class MountFs;
 
-// Handles two races with other mounts.
-//
 // The kernel resolves a path, and then sends a request for the inode. If the inode is gone (ESTALE), the kernel retries
 // the system call, but only once (retry_estale in Linux's include/linux/namei.h). So this class briefly keeps open the
 // file that the retry finds, which then survives being replaced again. For a symbolic link, it saves the target.
-//
-// rename(2) succeeds without any request if both names lead to the same inode (vfs_rename in fs/namei.c). They seem to
-// do so if another mount has made the same rename between the kernel's two lookups, and then both callers would believe
-// that they moved the file. So this class fails the second lookup with ESTALE.
 //
 // Owned by MountFs, and used on the mount's event loop. Returns the errors of Engine::Lookup.
 class RacedNames {
@@ -40,8 +34,7 @@ class RacedNames {
   // would lack the files and link targets that are kept for that retry.
   bool HasRetries() const;
   // Calls Engine::Lookup for the FUSE request with the id `unique`. If `thread` is retrying after ESTALE, briefly keeps
-  // the found file open. Fails with kStale if `thread` may be in rename(2) and has just found the same file under
-  // another name, although the file has only one link. Another mount has then renamed it.
+  // the found file open.
   Task<Result<client::Attr>> Lookup(const client::Cred& cred, InodeId parent, const std::string& name, uint32_t thread,
                                     uint64_t unique);
   // Returns the saved target of a symbolic link that was just found by a system call's retry after ESTALE, or null if
@@ -59,8 +52,6 @@ class RacedNames {
     // HasRetries counts the thread as retrying after ESTALE until this time, unless it sends an OPEN earlier.
     SteadyTime retries_until{};
     int keeps_left = 0;
-    InodeId parent, found;  // the directory and the result of the thread's last lookup
-    std::string name;
   };
   Walker& WalkerOf(uint32_t thread);
   struct Kept {

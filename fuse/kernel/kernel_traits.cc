@@ -15,6 +15,8 @@ constexpr uint32_t kDropsOverwrittenMinor = 46;
 constexpr uint32_t kCopyRaisesSizeMinor = 36;
 // The first FUSE minor version (Linux 6.16) at which the kernel writes pages back without making copies of them.
 constexpr uint32_t kWritesInPlaceMinor = 44;
+// The FUSE minor version of Linux 6.19 to 7.1, which may invalidate a name without a lock, and also of 6.18 and 7.2.
+constexpr uint32_t kMaySkipLockMinor = 45;
 
 }  // namespace
 
@@ -23,7 +25,8 @@ KernelTraits TraitsOf(uint32_t minor, uint64_t flags) {
   return {.expires_names = expires,
           .keeps_overwritten = minor < kDropsOverwrittenMinor,
           .copy_keeps_size = minor < kCopyRaisesSizeMinor,
-          .queues_copies = minor < kWritesInPlaceMinor};
+          .queues_copies = minor < kWritesInPlaceMinor,
+          .may_skip_lock = expires && minor >= kMaySkipLockMinor};
 }
 
 }  // namespace shoal::fuse

@@ -104,6 +104,10 @@ NotificationPtr Notifier::ExpireNames(std::vector<uint64_t> directories, std::ve
   });
 }
 
+// The kernel locks the inode before it checks that it is a directory (fuse_reverse_inval_entry in Linux's
+// fs/fuse/dir.c), and "/" matches no entry.
+NotificationPtr Notifier::Barrier(std::vector<uint64_t> nodes) { return ExpireNames(std::move(nodes), {"/"}); }
+
 NotificationPtr Notifier::Extend(uint64_t node, uint64_t size) {
   return Run([this, node, size] { SendSize(fd_, node, size); });
 }

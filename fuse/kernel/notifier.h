@@ -60,6 +60,9 @@ class Notifier {
   NotificationPtr DropName(uint64_t directory, std::string name);
   // Makes the kernel revalidate each of `names` in each of `directories` before its next use (FUSE_EXPIRE_ONLY).
   NotificationPtr ExpireNames(std::vector<uint64_t> directories, std::vector<std::string> names);
+  // Waits for the kernel's lock of each of `nodes`, which may be files too, and changes nothing. So it is done only
+  // once the system calls that hold those locks have ended. See KernelCaches::HasBarriers.
+  NotificationPtr Barrier(std::vector<uint64_t> nodes);
   // Raises the kernel's size of the file to at least `size`, which must not be 0.
   NotificationPtr Extend(uint64_t node, uint64_t size);
   // Runs `work` on a pool thread. Use it for any other call that may block until the event loop answers a request.

@@ -95,7 +95,8 @@ fuse_entry_param PlusEntry(MountFs& fs, const DirHandle& dir, const FetchedPage&
   if (page_fresh && HasTrueAttr(fs, fetched, entry) && fs.files().MayList(entry.attr)) {
     if (!S_ISDIR(entry.attr.mode) || fs.caches().moves().PlacedNow(fs.NodeOf(entry.inode), dir.node, entry.name)) {
       const bool named = !fs.nodes().Several(dir.inode);
-      return ToEntry(fs, entry.attr, named ? fs.caches().MayCache(dir.inode, entry.name, thread, true) : Duration());
+      return ToEntry(fs, entry.attr,
+                     named ? fs.caches().MayCache(dir.inode, entry.name, entry.inode, thread, true) : Duration());
     }
   }
   fuse_entry_param bare{};

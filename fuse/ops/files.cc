@@ -73,7 +73,8 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
   if (!co_await Admit(fs, call, file)) co_return;
   if (named) co_await fs.SyncNames(call.cred(), parent);
   if (!opened->created) co_await fs.files().Prepare(&opened->attr, call.thread(), KernelFiles::Use::kForced);
-  if (!call.Create(opened->attr, named ? lease.MayBeCached(name, call.thread()) : Duration(), &info))
+  if (!call.Create(opened->attr, named ? lease.MayBeCached(name, opened->attr.inode, call.thread()) : Duration(),
+                   &info))
     fs.RemoveFile(file);
 }
 

@@ -24,6 +24,25 @@ Task<Result<client::Attr>> LookUpInUse(MountFs& fs, CredPtr refused, InodeId par
   co_return Fail(ErrorCode::kAccessDenied);
 }
 
+// Answers a lookup that has `found` an inode which a rename may hold under its former name. Returns false, and leaves
+// the answer to the caller, for any other lookup.
+Task<bool> AnswerIfMoved(MountFs& fs, Call& call, InodeId parent, const std::string& name,
+                         const Result<client::Attr>& found, uint64_t unique) {
+  using Answer = RenameSources::Answer;
+  RenameSources& sources = fs.rename_sources();
+  if (!found) {
+    sources.Missing(parent, name, call.thread());
+    co_return false;
+  }
+  const Answer answer = co_await sources.Found(call.cred(), parent, name, *found, call.thread());
+  if (answer == Answer::kStale) call.Error(ESTALE);
+  if (answer == Answer::kPlaceholder) {
+    const uint64_t node = sources.NewPlaceholder(parent, found->inode, unique);
+    if (!call.Placeholder(*found, node)) sources.Forgotten(node);
+  }
+  co_return answer != Answer::kInode;
+}
+
 Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   call.Arm();
   const InodeId parent = fs.InodeOf(node);
@@ -41,15 +60,18 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   const NameLease lease(fs, parent);
   const uint64_t unique = fs.wire().unique;
   Result<client::Attr> attr = client::Attr();
-  if (OwnWalk& walk = fs.working_dirs().walk(); walk.IsWalker(call.thread())) attr = co_await walk.Lookup(parent, name);
+  OwnWalk& walk = fs.working_dirs().walk();
+  const bool is_own = walk.IsWalker(call.thread());
+  if (is_own) attr = co_await walk.Lookup(parent, name);
   else attr = co_await fs.raced().Lookup(call.cred(), parent, name, call.thread(), unique);
+  if (!is_own && co_await AnswerIfMoved(fs, call, parent, name, attr, unique)) co_return;
   if (!attr && attr.error().code == ErrorCode::kAccessDenied)
     attr = co_await LookUpInUse(fs, call.cred_ptr(), parent, name);
   if (attr && S_ISDIR(attr->mode) && name != "..") co_await fs.caches().Place(attr->inode, node, name, call.thread());
   if (attr) co_await fs.files().Prepare(&*attr, call.thread(), KernelFiles::Use::kLookup);
   if (attr) fs.databases().Named(parent, name, attr->inode);
-  if (attr) call.Entry(*attr, lease.MayBeCached(name, call.thread()));
-  else if (attr.error().code == ErrorCode::kNotFound) call.NoEntry(lease.MayBeCached(name, call.thread()));
+  if (attr) call.Entry(*attr, lease.MayBeCached(name, attr->inode, call.thread()));
+  else if (attr.error().code == ErrorCode::kNotFound) call.NoEntry(lease.MayBeCached(name, {}, call.thread()));
   else call.Fail(attr.error());
   if (attr) fs.files().FoundIn(attr->inode, parent);
   if (attr && S_ISDIR(attr->mode) && fs.IsLive(parent) && !lease.Holds()) fs.working_dirs().CheckLater();
@@ -65,7 +87,7 @@ void AnswerMade(MountFs& fs, Call& call, InodeId parent, const std::string& name
   fs.freshness().Changed(parent);
   if (!attr) return void(call.Fail(attr.error()));
   fs.freshness().Changed(attr->inode);
-  call.Entry(*attr, lease.MayBeCached(name, call.thread()));
+  call.Entry(*attr, lease.MayBeCached(name, attr->inode, call.thread()));
 }
 
 Op Mkdir(MountFs& fs, Call call, uint64_t node, std::string name, uint32_t mode) {
@@ -117,6 +139,7 @@ Op Readlink(MountFs& fs, Call call, InodeId inode) {
 void AnswerRemoved(MountFs& fs, Call& call, InodeId parent, const std::string& name, const Result<client::Attr>& attr) {
   fs.freshness().Changed(parent);
   if (!attr) return void(call.Fail(attr.error()));
+  if (call.waiting()) fs.rename_sources().Locked(parent);
   fs.caches().Removed(parent, name, call.thread());
   fs.freshness().Changed(attr->inode);
   fs.removed().Lost(*attr);
@@ -182,12 +205,16 @@ Task<Result<client::Engine::Renamed>> GuardedRename(MountFs& fs, Call& call, Ino
 Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_node, std::string new_name,
           uint32_t flags) {
   call.Arm();
+  for (const uint64_t locked : {node, new_node}) {
+    if (call.waiting()) fs.rename_sources().Locked(fs.InodeOf(locked));
+  }
   if (!(flags & (RENAME_NOREPLACE | RENAME_EXCHANGE))) co_await fs.pins().Refresh();
   const InodeId parent = fs.InodeOf(node), new_parent = fs.InodeOf(new_node);
   const NameLease from(fs, parent), to(fs, new_parent);
   std::optional<UnderWay::Mark> renaming;
   if (node != new_node) renaming.emplace(fs.caches().moves().renames());
   auto renamed = co_await GuardedRename(fs, call, parent, name, new_parent, new_name, flags);
+  if (call.waiting()) fs.rename_sources().Locked(parent);  // for lookups that the kernel has made without the lock
   fs.freshness().Changed(parent);
   fs.freshness().Changed(new_parent);
   if (!renamed) {
@@ -215,6 +242,7 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
 }
 
 void ForgetOne(MountFs& fs, uint64_t node, uint64_t count) {
+  if (RenameSources::IsPlaceholder(node)) return fs.rename_sources().Forgotten(node);
   const InodeId inode = fs.InodeOf(node);
   if (!fs.nodes().Forget(node, count)) return fs.caches().moves().Declined(node);
   fs.caches().Forgotten(node);

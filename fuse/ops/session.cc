@@ -111,6 +111,19 @@ void WriteError(MountFs& fs, int fd, const fuse_in_header& in, int error) {
   WriteAnswer(fd, &answer, 1, &fs);
 }
 
+// Returns the node that a request is about, or 0 if the request takes no answer.
+uint64_t SubjectOf(const fuse_in_header& in) {
+  if (in.opcode == FUSE_LINK) return reinterpret_cast<const fuse_link_in*>(&in + 1)->oldnodeid;
+  return in.opcode == FUSE_FORGET ? 0 : in.nodeid;
+}
+
+void FailPlaceholder(MountFs& fs, int fd, const fuse_in_header& in, uint64_t node) {
+  fs.rename_sources().Used(node);
+  fs.rename_sources().WentOn(in.pid);
+  fs.raced().WasStale(in.pid);
+  WriteError(fs, fd, in, ESTALE);
+}
+
 // Escapes the commas and backslashes in `word`, for use inside a mount option.
 std::string Escape(std::string_view word) {
   std::string out;
@@ -248,7 +261,10 @@ Status FuseSession::RepeatRequests() {
 }
 
 void FuseSession::Process() {
-  if (fs_.wire().opcode() == FUSE_NOTIFY_REPLY) fs_.queue().MarkerCame(fs_.wire().unique);
+  const auto& in = *reinterpret_cast<const fuse_in_header*>(fs_.wire().buffer.data());
+  if (in.opcode == FUSE_GETATTR || in.opcode == FUSE_OPEN) fs_.rename_sources().WentOn(in.pid);
+  if (in.opcode == FUSE_NOTIFY_REPLY) fs_.queue().MarkerCame(fs_.wire().unique);
+  else if (const uint64_t node = SubjectOf(in); RenameSources::IsPlaceholder(node)) FailPlaceholder(fs_, fd_, in, node);
   else held_.Admit();
 }
 

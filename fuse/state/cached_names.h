@@ -5,6 +5,7 @@
 #include <chrono>
 #include <string>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "common/base/event_loop.h"
@@ -43,14 +44,14 @@ class CachedNames {
   }
 
   // Records a name that is about to be sent to the kernel. Returns the cache timeout to send with it; 0 means that the
-  // kernel must not cache the name.
-  Duration Add(InodeId directory, const std::string& name, Time now, NameTimeouts timeouts) {
+  // kernel must not cache the name. `inode` is what the name leads to, if anything.
+  Duration Add(InodeId directory, const std::string& name, Time now, NameTimeouts timeouts, InodeId inode = {}) {
     if (size_ >= kMax) return {};
     if (!shared_until_.empty()) {
       auto shared = shared_until_.find(directory);
       if (shared != shared_until_.end() && now < shared->second) return {};
     }
-    Time& told = Put(directory, name).told;
+    Time& told = Put(directory, name, inode).told;
     const bool timed_out = told == Time() || now - told >= timeouts.first;
     const Duration timeout = timed_out && told != Time() && now - told < kSoon ? timeouts.again : timeouts.first;
     if (timed_out) told = now;
@@ -58,7 +59,7 @@ class CachedNames {
     return timeout;
   }
   // Records a name that the kernel may have cached already. Unlike Add, it never refuses.
-  void Insert(InodeId directory, const std::string& name) { Put(directory, name); }
+  void Insert(InodeId directory, const std::string& name) { Put(directory, name, InodeAt(directory, name)); }
   // Records that the kernel may trust some cached name of `directory` until `until`.
   void Prolong(InodeId directory, Time until) {
     if (until > Until(directory)) until_[directory] = until;
@@ -82,13 +83,14 @@ class CachedNames {
   };
   // Updates the tracked names for a rename. With `exchange`, both names stay.
   Change Move(InodeId from, const std::string& name, InodeId to, const std::string& new_name, bool exchange) {
+    const InodeId source = InodeAt(from, name), target = InodeAt(to, new_name);
     bool moved = Remove(from, name), replaced = Remove(to, new_name);
     // A name that the mount is invalidating in the kernel still counts as cached: the invalidation blocks until this
     // rename ends, and then misses the entry, which has another name by then.
     moved |= IsExpiring(from, name), replaced |= IsExpiring(to, new_name);
     const bool cached = moved || (exchange && replaced);
-    if (cached) Insert(to, new_name);
-    if (cached && exchange) Insert(from, name);
+    if (cached) Put(to, new_name, source);
+    if (cached && exchange) Put(from, name, target);
     if (cached) Prolong(to, Until(from));
     if (cached && exchange) Prolong(from, Until(to));
     return {cached, replaced};
@@ -112,6 +114,16 @@ class CachedNames {
     names_.erase(it);
     return names;
   }
+  // Returns the names that Take has returned since the last Expired, with their inodes, as far as those are known.
+  std::vector<std::pair<std::string, InodeId>> Expiring(InodeId directory) const {
+    std::vector<std::pair<std::string, InodeId>> names;
+    const auto it = expiring_.find(directory);
+    if (it == expiring_.end()) return names;
+    for (const auto& [name, kept] : it->second) {
+      if (kept.inode) names.emplace_back(name, kept.inode);
+    }
+    return names;
+  }
   void Expired(InodeId directory) {
     expiring_.erase(directory);
     until_.erase(directory);
@@ -130,12 +142,22 @@ class CachedNames {
   struct Name {
     Record record;
     Time told{};
+    InodeId inode{};
   };
-  Name& Put(InodeId directory, const std::string& name) {
+  Name& Put(InodeId directory, const std::string& name, InodeId inode) {
     const auto [at, is_new] = names_[directory].try_emplace(name);
     if (is_new) at->second.record = ledger_.Put(RecordKind::kName, directory.value, name);
     size_ += is_new;
+    at->second.inode = inode;
     return at->second;
+  }
+  InodeId InodeAt(InodeId directory, const std::string& name) const {
+    for (const auto* table : {&names_, &expiring_}) {
+      const auto names = table->find(directory);
+      if (names == table->end()) continue;
+      if (const auto found = names->second.find(name); found != names->second.end()) return found->second.inode;
+    }
+    return {};
   }
   bool IsExpiring(InodeId directory, const std::string& name) const {
     auto it = expiring_.find(directory);

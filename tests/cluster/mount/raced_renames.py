@@ -1,0 +1,80 @@
+"""Of two renames of one name on two mounts, exactly one succeeds, and the other finds the name missing."""
+
+import pathlib
+import unittest
+
+from support.blind_mount import blind_mount
+from support.environment import SLOWNESS, needs_root
+from support.user_site import UserSite, home
+
+DELAY = 0.003 * SLOWNESS**3  # between the slow mount and the metaserver, in each direction
+ROUNDS = 20
+MAKERS = {
+    "file": "os.close(opened({0!r}))",
+    "linked": "os.close(opened({0!r})); os.link({0!r}, {0!r} + '-too')",
+    "directory": "os.mkdir({0!r})",
+    "symlink": "os.symlink('nowhere', {0!r})",
+}
+
+
+class RacedRenames(unittest.TestCase):
+    def setUp(self) -> None:
+        self.site = self.enterContext(UserSite())
+        self.relay = self.site.relay()
+        self.slow = self.site.program(home(self.slow_mount()))
+        self.fast = self.site.program(home(self.site.new_mount()))
+        self.fast.do("import time")
+        self.relay.delay = DELAY
+
+    def slow_mount(self) -> pathlib.Path:
+        return self.site.new_mount("--meta", self.relay.address)
+
+    def race(self, kind: str, into: str, replaces: bool, first: str = "pass") -> None:
+        """Lets the fast mount's rename fall at each stage of the slow mount's, and so between its two lookups too."""
+        top = f"{kind}-{into}-{replaces}"
+        self.fast.do(f"os.makedirs('{top}/other')")
+        jobs = [(f"job-{number}", f"{into}/taken-{number}") for number in range(ROUNDS)]
+        for job in jobs:
+            for name in job[: 1 + replaces]:
+                self.fast.do(MAKERS[kind].format(f"{top}/{name}"))
+        self.slow.do(f"top = os.open('{top}', os.O_PATH)")
+        for number, (source, target) in enumerate(jobs):
+            self.slow.do(first)
+            self.slow.begin(f"os.rename('{source}', '{target}', src_dir_fd=top, dst_dir_fd=top)")
+            fast = self.fast.run(f"time.sleep({number % 10 * DELAY}); os.rename('{top}/{source}', '{top}/{target}')")
+            self.assertEqual(sorted([fast, self.slow.answer()]), ["ENOENT", "ok"], (top, number))
+
+    def test_files_and_symbolic_links(self) -> None:
+        self.race("file", "other", False)
+        self.race("symlink", ".", False)
+
+    def test_files_with_two_links(self) -> None:
+        self.race("linked", ".", False)
+
+    def test_directories(self) -> None:
+        self.race("directory", ".", False)
+        self.race("directory", "other", False)
+
+    def test_onto_a_name_that_the_kernel_knows(self) -> None:
+        self.race("file", ".", True, "os.listdir(os.open('.', 0, dir_fd=top))")
+
+    def test_two_links_of_one_file_both_stay(self) -> None:
+        self.fast.do(MAKERS["linked"].format("file"))
+        self.slow.do("os.rename('file', 'file-too')")
+        self.assertEqual(self.slow.run("value = sorted(os.listdir())"), "['file', 'file-too']")
+
+    def test_other_calls_find_a_file_that_has_just_moved(self) -> None:
+        self.relay.delay = 0
+        self.fast.do("os.write(opened('0'), b'text')")
+        calls = {"value = os.read(os.open({!r}, 0), 9)": "text", "value = os.stat({!r}).st_size": "4"}
+        calls |= {"os.mkdir({!r})": "EEXIST", "os.chmod({!r}, 0o600)": "ok"}
+        for number, (call, answer) in enumerate([*calls.items()] * 5):
+            self.slow.do(f"os.close(os.open('{number}', os.O_PATH))")
+            self.fast.do(f"os.rename('{number}', '{number + 1}')")
+            self.assertEqual(self.slow.run(call.format(str(number + 1))), answer, call)
+
+
+@needs_root
+class FromAnotherPidNamespace(RacedRenames):
+    def slow_mount(self) -> pathlib.Path:
+        return blind_mount(self.site, "--meta", self.relay.address)
