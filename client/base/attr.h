@@ -99,6 +99,8 @@ struct WriteHow {
     bool (*waits)(const void* who) = nullptr;  // null: always
   };
   Asker asker = {};
+  // Write only if the file has this size. Fail with kWouldBlock if it has another, or had when it was last known.
+  std::optional<uint64_t> if_size = {};
 };
 
 // What SetAttr shall change; what is not set stays. A plain value.

@@ -226,6 +226,8 @@ Task<bool> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared, uint64_t keep_be
 Task<void> LeaseKeeper::WriteOutFirst(InodeId inode) {
   const StatePtr state = core_.Find(inode);
   if (state->stored_by_mapping) co_await stores_.FlushCompanions(state);
+  // Nothing may suspend between this and the end of the right to write, or the next append could begin.
+  if (caches_ && MayGather(*state, false, UINT64_MAX)) co_await caches_->FinishAppend(inode);
   if (core_.leases.ModeOf(inode) != LeaseMode::kShared) co_return;
   core_.leases.EndAppends(inode);
   if (!state->IsClean()) co_await writer_.Flush(state);

@@ -74,6 +74,7 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
     return LockLost();
   }
   TRY(MayWrite(handle, how.mapped));
+  if (how.if_size && *how.if_size != state.size()) return Fail(ErrorCode::kWouldBlock);
   if (state.writes_blocked || !core_.gate.admits()) return std::nullopt;
   if (!leases_.MayGather(state, how.mapped, PlaceOf(handle, offset, how))) return std::nullopt;
   if (FollowsDoubtfulWrites(state, how.mapped)) return std::nullopt;
@@ -84,6 +85,7 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
   if (!held && !writer_.HasRoom(state, data.size())) return std::nullopt;
   const Attr* known = core_.leases.Find(state.inode);
   const bool size_known = !known || known->change <= state.attr.change;
+  if (how.if_size && !size_known) return std::nullopt;
   if (Appends(handle, how)) {
     if (!known || !size_known) return std::nullopt;
     offset = state.size();
@@ -297,7 +299,7 @@ Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, s
     co_return Status{};
   }
   if (!writer_.HasRoom(*state, bytes)) co_return co_await writer_.MakeRoom(state, bytes);
-  co_return co_await core_.Refresh(state);  // only an append gets here: fetch the file's current size
+  co_return co_await core_.Refresh(state);  // only a write that depends on the file's size gets here
 }
 
 }  // namespace shoal::client

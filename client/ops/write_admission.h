@@ -18,7 +18,7 @@ namespace shoal::client {
 // - No data remains that was buffered under a lost lease.
 // - No truncation is under way, and no snapshot is being taken.
 // - There is enough buffer memory, and enough quota is reserved for this client.
-// - For an append, the file's size is known.
+// - For an append, and with WriteHow::if_size, the file's size is known.
 //
 // The write then goes to the Writer. Normally it is only buffered. If MayGather forbids that, as when the cluster is
 // short of space, Write returns when all replicas have it.

@@ -265,6 +265,9 @@ class Caches {
   // valid, so the mount can open the file before another client removes it. That client is waiting, so this must end
   // soon.
   virtual Task<void> BeforeRecall(InodeId) { co_return; }
+  // Called last before a recall ends the right to write the file. Waits, for a limited time, until no append that
+  // reaches the engine as several writes is half written.
+  virtual Task<void> FinishAppend(InodeId) { co_return; }
   // Called when a lease ends, so that other clients may change or remove the inode from now on. `last` is its last
   // known attributes.
   virtual void Exposed(const Attr& last) = 0;

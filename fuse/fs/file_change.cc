@@ -11,7 +11,7 @@ namespace shoal::fuse {
 
 FileChange::FileChange(MountFs& fs, FileHandle& handle, const Change& change)
     : fs_(fs), handle_(handle), file_(*handle.kernel), change_(change) {
-  change_.extends = change.append || change.extent().end > handle.handle->state()->size();
+  SetAppend(change.append);
   if (change.kind == Change::Kind::kCached || change.kind == Change::Kind::kWriteBack)
     file_.FillsPages(change.extent());
 }
@@ -22,6 +22,11 @@ FileChange::FileChange(FileChange&& other) noexcept
       file_(other.file_),
       change_(other.change_),
       bypass_(std::exchange(other.bypass_, std::nullopt)) {}
+
+void FileChange::SetAppend(bool append) {
+  change_.append = append;
+  change_.extends = append || change_.extent().end > handle_.handle->state()->size();
+}
 
 void FileChange::SetBypass(std::optional<Extent> extent) {
   if (bypass_) file_.in_flight.bypasses.erase(std::ranges::find(file_.in_flight.bypasses, *bypass_));

@@ -25,6 +25,8 @@ class FileChange {
   FileChange& operator=(FileChange&&) = delete;
   ~FileChange() { SetBypass(std::nullopt); }
 
+  // Corrects Change::append before the change is made. Call Begin again afterwards.
+  void SetAppend(bool append);
   bool IsQuiet() const;
   Task<void> Begin();
   // Passes `data` to Engine::Write, and returns its errors. Requires that the change is a write, or the kernel's

@@ -128,6 +128,8 @@ Task<bool> KernelCaches::HasLockedStores(InodeId inode) {
   co_return co_await fs_.mappings().BeforeSharing(*file);
 }
 
+Task<void> KernelCaches::FinishAppend(InodeId file) { return fs_.appends().Finish(file); }
+
 // The kernel queues a RELEASE before close(2) returns, but does not wait for it.
 Task<bool> KernelCaches::IsStillOpen(InodeId file, int flags) {
   if (notifier_.started()) static_cast<void>(co_await fs_.queue().Drain(fs_.NodeOf(file), fs_.device(), kReleasesCome));

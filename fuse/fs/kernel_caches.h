@@ -83,6 +83,7 @@ class KernelCaches : public client::Caches {
   Task<void> DropEnd(InodeId file, uint64_t end) override { return DropInode(file, end); }
   Task<bool> HasLockedStores(InodeId file) override;
   Task<bool> IsStillOpen(InodeId file, int flags) override;
+  Task<void> FinishAppend(InodeId file) override;
   void Exposed(const client::Attr& last) override;
   void UseInvalidations(client::PendingInvalidations& outdated) override { invalidations_ = &outdated; }
   client::PendingInvalidations& invalidations() { return *invalidations_; }

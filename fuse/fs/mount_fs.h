@@ -20,6 +20,7 @@
 #include "common/base/under_way.h"
 #include "fuse/base/creds.h"
 #include "fuse/base/mount_options.h"
+#include "fuse/fs/appends.h"
 #include "fuse/fs/closed_locks.h"
 #include "fuse/fs/companions.h"
 #include "fuse/fs/database_guard.h"
@@ -159,6 +160,7 @@ class MountFs {
   const KernelFiles& files() const { return kernel_files_; }
   KernelPages& pages() { return pages_; }
   KernelSizes& sizes() { return sizes_; }
+  Appends& appends() { return appends_; }
   SizeFollower& follower() { return follower_; }
   LockedMappings& mappings() { return mappings_; }
   ClosedLocks& closed_locks() { return closed_locks_; }
@@ -308,6 +310,7 @@ class MountFs {
   KernelFiles kernel_files_{*this};
   KernelPages pages_{*this};
   KernelSizes sizes_;
+  Appends appends_{*this};
   SizeFollower follower_{*this};
   LockedMappings mappings_{*this};
   ClosedLocks closed_locks_{*this};

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "fuse/kernel/append_state.h"
 #include "fuse/kernel/notifier.h"
 #include "fuse/proc/mappings.h"
 #include "fuse/state/ledger.h"
@@ -185,6 +186,7 @@ struct KernelFile {
   PageState pages;
   Handles handles;
   Locked locked;
+  AppendState appends;
   uint64_t refused_write_backs = 0;  // number of failed writebacks; what programs had stored in those pages is lost
   // The directory in which the file was last looked up, created or renamed; none if this worker has seen none of these.
   InodeId directory;

@@ -73,6 +73,7 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
   if (!co_await Admit(fs, call, file)) co_return;
   if (named) co_await fs.SyncNames(call.cred(), parent);
   if (!opened->created) co_await fs.files().Prepare(&opened->attr, call.thread(), KernelFiles::Use::kForced);
+  if (opened->created) file->kernel->appends.sized_since = fs.engine().LeaseClock();
   if (!call.Create(opened->attr, named ? lease.MayBeCached(name, opened->attr.inode, call.thread()) : Duration(),
                    &info))
     fs.RemoveFile(file);
@@ -117,6 +118,7 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
     if (file->kernel->in_flight.stores.empty()) fs.sizes().BoundsOf(*file->kernel, 0).most = 0;
     fs.caches().GivesEnd(inode, call.thread());
   }
+  fs.appends().Opened(*file);
   if (!call.Open(&info)) fs.RemoveFile(file);
 }
 
@@ -181,7 +183,8 @@ class Writing {
   uint32_t thread_;
 };
 
-Op Write(MountFs& fs, Call call, FileHandle* file, FileChange change, Buffer data, client::WriteHow how, bool sync) {
+Op Write(MountFs& fs, Call call, FileHandle* file, FileChange change, Piece piece, Buffer data, client::WriteHow how,
+         bool sync) {
   Using<FileHandle> use(fs, file);
   const Writing writing(*file, call.thread());
   call.Arm();
@@ -192,8 +195,13 @@ Op Write(MountFs& fs, Call call, FileHandle* file, FileChange change, Buffer dat
     FailWrite(call, *file, allowed.error());
     co_return;
   }
-  co_await change.Begin();
-  const Result<uint64_t> written = co_await change.Write(std::move(data), how);
+  Result<uint64_t> written = 0;
+  if (how.mapped) {
+    co_await change.Begin();
+    written = co_await change.Write(std::move(data), how);
+  } else {
+    written = co_await fs.appends().Write(*file, change, piece, std::move(data), how);
+  }
   fs.freshness().Changed(file->inode());
   if (written) change.Done(*written, size);
   co_await change.Finish();
@@ -275,7 +283,7 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
   }
   if (wire.resent && sync) file->handle->RepeatErrors();
   size_t at = static_cast<size_t>(reinterpret_cast<const uint8_t*>(data) - wire.buffer.data());
-  Buffer piece = wire.buffer.Slice(at, size);
+  Buffer bytes = wire.buffer.Slice(at, size);
   Call call(fs, req);
   // Without HANDLE_KILLPRIV_V2 (Linux 5.10), the kernel asks to clear the set-id bits only in direct writes, so decide
   // that here.
@@ -286,9 +294,20 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
                      .length = size,
                      .append = how.append == true,
                      .thread = call.thread()});
-  if (!sync && change.IsQuiet() && fs.databases().MayWrite(*file)) {
-    if (auto written = fs.engine().TryWrite(*file->handle, static_cast<uint64_t>(offset), piece, how)) {
+  const Piece piece{.handle = file->number,
+                    .thread = call.thread(),
+                    .offset = static_cast<uint64_t>(offset),
+                    .length = size,
+                    .direct = file->direct || (info->flags & O_DIRECT),
+                    .may_be_async = (info->flags & O_DIRECT) != 0,
+                    .resent = wire.resent,
+                    .appends = how.append == true};
+  if (!mapped) how.if_size = fs.appends().ConditionOf(*file, piece);
+  if (!sync && change.IsQuiet() && fs.databases().MayWrite(*file) && (mapped || Appends::IsFree(*file->kernel))) {
+    if (auto written = fs.engine().TryWrite(*file->handle, static_cast<uint64_t>(offset), bytes, how);
+        written && !Appends::IsMisplaced(*written)) {
       fs.freshness().Changed(file->inode());
+      if (*written && !mapped) fs.appends().Written(*file, piece, how.if_size.has_value(), **written);
       if (*written) change.Done(**written, size);
       else if (mapped) ++file->kernel->refused_write_backs;
       if (*written && change.IsFinished()) call.Written(size);
@@ -298,8 +317,8 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
   }
   // Copy a small write before it waits, so that a few bytes don't keep a whole request buffer alive. The engine uses
   // the same threshold.
-  if (size < kSharedFrom) piece = Buffer::CopyOf(piece.view());
-  Write(fs, std::move(call), file, std::move(change), std::move(piece), how, sync);
+  if (size < kSharedFrom) bytes = Buffer::CopyOf(bytes.view());
+  Write(fs, std::move(call), file, std::move(change), piece, std::move(bytes), how, sync);
 }
 
 void FlushHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info) {

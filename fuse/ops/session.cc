@@ -263,6 +263,7 @@ Status FuseSession::RepeatRequests() {
 void FuseSession::Process() {
   const auto& in = *reinterpret_cast<const fuse_in_header*>(fs_.wire().buffer.data());
   if (in.opcode == FUSE_GETATTR || in.opcode == FUSE_OPEN) fs_.rename_sources().WentOn(in.pid);
+  fs_.appends().Heard(in.opcode, SubjectOf(in));
   if (in.opcode == FUSE_NOTIFY_REPLY) fs_.queue().MarkerCame(fs_.wire().unique);
   else if (const uint64_t node = SubjectOf(in); RenameSources::IsPlaceholder(node)) FailPlaceholder(fs_, fd_, in, node);
   else held_.Admit();

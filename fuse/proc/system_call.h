@@ -4,6 +4,7 @@
 #include <sys/syscall.h>
 
 #include <charconv>
+#include <cstdint>
 #include <string>
 #include <utility>
 
@@ -35,6 +36,19 @@ class SystemCall {
     return Is(SYS_linkat);
   }
   bool IsStat() const { return Is(SYS_fstat) || Is(SYS_newfstatat) || Is(SYS_statx); }
+
+  // Returns the argument with this index, from 0 to 5, or 0 if the call is unknown.
+  uint64_t Argument(int index) const {
+    size_t at = 0;
+    for (int i = 0; i <= index; ++i) {
+      at = text_.find(" 0x", at);
+      if (at == std::string::npos) return 0;
+      at += 3;
+    }
+    uint64_t value = 0;
+    std::from_chars(text_.data() + at, text_.data() + text_.size(), value, 16);
+    return value;
+  }
 
   bool Is(long wanted) const {
     long number = -1;
