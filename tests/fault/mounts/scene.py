@@ -9,7 +9,7 @@ import subprocess
 import time
 from typing import NamedTuple
 
-from actor import MOUNTS, Sight
+from actor import MOUNTS, File, Sight
 from confinement import SIGHTS, ConfinedSite
 from support.environment import SLOWNESS
 from support.user_site import HOMES, KEYS, PUBLIC, home
@@ -106,15 +106,19 @@ class Scene(contextlib.ExitStack):
 
     def load_ballast(self, mount: int) -> None:
         """Makes the mount cache the attributes of many files, creating them if needed. Call it as an ordinary user."""
-        folder = self.mounts[mount] / PUBLIC / "ballast"
+        # A mount that can't see its callers lets the kernel cache few names. So avoid it, or at least long paths there.
+        maker = min(range(MOUNTS), key=lambda one: (self.shapes[one].sight == Sight.NOTHING, one != mount))
+        folder = self.mounts[maker] / PUBLIC / "ballast"
         if not folder.exists():
             folder.mkdir()
-            for name in range(BALLAST):
-                os.close(os.open(f"{folder}/{name}", os.O_RDONLY | os.O_CREAT))
+            with File(os.open(folder, os.O_RDONLY)) as fd:
+                for name in range(BALLAST):
+                    os.close(os.open(str(name), os.O_RDONLY | os.O_CREAT, dir_fd=fd))
             # Ignore the exit status, since this sync may report data that the previous round has lost.
             subprocess.run(["shoal", "sync", folder], capture_output=True)
-        for entry in os.scandir(folder):
-            entry.stat()
+        with File(os.open(self.mounts[mount] / PUBLIC / "ballast", os.O_RDONLY)) as fd:
+            for entry in os.scandir(fd):
+                entry.stat()
 
     def await_healed(self, victim: int) -> None:
         """Waits until the cluster is healthy and all mounts answer.
