@@ -8,7 +8,7 @@ from support.environment import SLOWNESS, needs_root
 from support.user_site import UserSite, home
 
 DELAY = 0.003 * SLOWNESS**3  # between the slow mount and the metaserver, in each direction
-ROUNDS = 20
+ROUNDS = 40
 MAKERS = {
     "file": "os.close(opened({0!r}))",
     "linked": "os.close(opened({0!r})); os.link({0!r}, {0!r} + '-too')",
@@ -41,7 +41,7 @@ class RacedRenames(unittest.TestCase):
         for number, (source, target) in enumerate(jobs):
             self.slow.do(first)
             self.slow.begin(f"os.rename('{source}', '{target}', src_dir_fd=top, dst_dir_fd=top)")
-            fast = self.fast.run(f"time.sleep({number % 10 * DELAY}); os.rename('{top}/{source}', '{top}/{target}')")
+            fast = self.fast.run(f"time.sleep({number % 20 * DELAY / 2}); os.rename('{top}/{source}', '{top}/{target}')")
             self.assertEqual(sorted([fast, self.slow.answer()]), ["ENOENT", "ok"], (top, number))
 
     def test_files_and_symbolic_links(self) -> None:
@@ -50,6 +50,7 @@ class RacedRenames(unittest.TestCase):
 
     def test_files_with_two_links(self) -> None:
         self.race("linked", ".", False)
+        self.race("linked", "other", False)
 
     def test_directories(self) -> None:
         self.race("directory", ".", False)

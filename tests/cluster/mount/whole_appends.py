@@ -4,9 +4,11 @@ import collections
 import os
 import pathlib
 import re
+import signal
 import unittest
 
 from support.blind_mount import blind_mount
+from support.dev_cluster import worker_of
 from support.environment import SLOWNESS, needs_root
 from support.program import Program
 from support.user_site import UserSite, home
@@ -53,6 +55,25 @@ class WholeAppends(TwoAppenders):
 
     def test_records_of_many_segments(self) -> None:
         self.race(BY_OPEN, "os.writev(fd, [record[:1]] * 999 + [record[999:]])", 1000, 400 // SLOWNESS**2)
+
+
+class StalledAppends(TwoAppenders):
+    def test_one_that_another_mount_cannot_wait_for_ends_short(self) -> None:
+        """The record's second half is a mapping of a file on a frozen mount, so the kernel stops before it."""
+        source = home(self.site.new_mount()) / "source"
+        self.a.do(f"source = opened('{source}'); os.ftruncate(source, 4096); rest = mmap.mmap(source, 0)")
+        self.a.do(f"{BY_OPEN}; start = mmap.mmap(-1, {MIB}); start[:] = b'a' * {MIB}")
+        self.b.do(BY_OPEN)
+        worker = worker_of(self.site.pid(source.parents[2].name))
+        os.kill(worker, signal.SIGSTOP)
+        try:
+            self.a.begin("value = os.writev(fd, [start, rest])")
+            self.b.await_answer("value = os.fstat(fd).st_size", str(MIB))
+            self.b.do("os.write(fd, b'b')")
+        finally:
+            os.kill(worker, signal.SIGCONT)
+        self.assertEqual(self.a.answer(), str(MIB))
+        self.assertEqual(self.site.read("shoal:/home/ann/log").lstrip(b"a"), b"b")
 
 
 @needs_root
