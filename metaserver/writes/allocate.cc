@@ -205,8 +205,6 @@ Result<bool> DataOps::GrantFirstChunk(View& view, InodeId id, ChunkId spare, pb:
   // While the chunkservers are still registering, an asynchronous create gets no first chunk. Waiting for them would
   // also block the client's later requests.
   if (view.caller().early() && !view.again() && servers_.StartingUp()) return false;
-  pb::InodeRecord* made = view.MutableInode(id);
-  TRY(CheckOldClientMayGrow(view, *made, 0));
   if (spare) {
     TRY_ASSIGN(const bool taken, TakeSpare(view, id, spare, extent));
     if (taken) return true;
