@@ -14,7 +14,7 @@ def blind_mount(site: UserSite, *flags: str) -> pathlib.Path:
     shared = site.top / f"container-{site.mounts}"
     (at := shared / "mount").mkdir(parents=True)
     subprocess.run(["mount", "--bind", "--make-shared", shared, shared], check=True)
-    site.callback(subprocess.run, ["umount", "--lazy", shared])
+    site.callback(subprocess.run, ["umount", "--lazy", str(shared)])
     container = ["unshare", "--pid", "--kill-child", "--mount-proc", "--propagation=unchanged"]
     options = f"nosharecache,log={site.folder}/log/{shared.name}.log"
     mount = [str(site.programs / "shoal"), "mount", str(at), "-f", "-o", options, "--key", str(site.key_file()), *flags]
