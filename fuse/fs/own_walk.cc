@@ -9,7 +9,7 @@
 
 namespace shoal::fuse {
 namespace {
-constexpr uint32_t kPageEntries = 1024, kPageBytes = 512 << 10;
+constexpr uint32_t kListedEntries = 1024, kListedBytes = 512 << 10;
 }  // namespace
 
 void OwnWalk::Begin(client::Cred user) {
@@ -49,7 +49,7 @@ Task<Result<client::Attr>> OwnWalk::Lookup(InodeId parent, std::string name) {
 
 Task<Result<client::DirPage>> OwnWalk::List(InodeId directory, uint64_t cookie) {
   const auto list = [this, directory, cookie](const client::Cred& cred) {
-    return engine_.ReadDir(cred, directory, cookie, kPageEntries, kPageBytes, false);
+    return engine_.ReadDir(cred, directory, cookie, kListedEntries, kListedBytes, false);
   };
   return AsWhoMay<client::DirPage>(directory, list);
 }
