@@ -6,9 +6,7 @@ namespace shoal::fuse {
 
 ClosedLocks::ClosedLocks(MountFs& fs) : fs_(fs), changed_(fs.loop()) {}
 
-void ClosedLocks::Closed(const FileHandle& file) {
-  if (fs_.MayOwnLocks(file)) closed_[file.inode()][file.number] = &file;
-}
+void ClosedLocks::Closed(const FileHandle& file) { closed_[file.inode()][file.number] = &file; }
 
 void ClosedLocks::Gone(const FileHandle& file) {
   const auto found = closed_.find(file.inode());
@@ -29,7 +27,7 @@ const FileHandle* ClosedLocks::Find(InodeId inode, uint64_t number) const {
   return found != closed_.end() && found->second.contains(number) ? found->second.at(number) : nullptr;
 }
 
-// Waits until no read or write through the handle holds its RELEASE back. A new request or a lock request shows that
+// Waits until no read, write or FLUSH through the handle is under way. A new request or a lock request shows that
 // the file is still open, so that there is no RELEASE to wait for.
 Task<void> ClosedLocks::AwaitTransfers(InodeId inode, uint64_t number) {
   const FileHandle* file = Find(inode, number);

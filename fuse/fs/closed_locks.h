@@ -24,7 +24,7 @@ class ClosedLocks {
  public:
   explicit ClosedLocks(MountFs& fs);
 
-  // Records that a descriptor of `file` was closed. It may or may not have been the last.
+  // Records that a descriptor of `file` was closed, with which locks may end. It need not have been the last.
   void Closed(const FileHandle& file);
   // Records that the mount is done with `file`, and has released its locks.
   void Gone(const FileHandle& file);

@@ -10,6 +10,7 @@
 #include "client/base/attr.h"
 #include "client/session/lock_fence.h"
 #include "common/base/event_loop.h"
+#include "common/rpc/rpc.h"
 #include "fuse/proc/lineage.h"
 
 namespace shoal::fuse {

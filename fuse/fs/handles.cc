@@ -232,7 +232,7 @@ Status MountFs::Inherit(client::Inheritance& inheritance) {
     pins_.Inherit(file.inode(), number);
     if (file.kernel->saved.followed) follower_.Exposed(file.kernel);
     file.leases = file.kernel->shared ? 0 : engine_.LeaseClock();
-    closed_locks_.Closed(file);  // its RELEASE may be on its way
+    if (MayOwnLocks(file)) closed_locks_.Closed(file);  // its RELEASE may be on its way
     if (file.record.body<SavedFile>().released) released.push_back(&file);
   }
   FindFormerHolders(*this);

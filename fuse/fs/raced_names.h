@@ -11,6 +11,7 @@
 #include "client/base/attr.h"
 #include "common/base/event_loop.h"
 #include "common/base/result.h"
+#include "common/rpc/rpc.h"
 
 namespace shoal::fuse {
 

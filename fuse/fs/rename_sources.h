@@ -9,6 +9,7 @@
 
 #include "client/base/attr.h"
 #include "common/base/event_loop.h"
+#include "common/rpc/rpc.h"
 #include "fuse/kernel/notifier.h"
 
 namespace shoal::fuse {

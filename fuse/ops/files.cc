@@ -327,8 +327,10 @@ void FlushHandler(fuse_req_t req, fuse_ino_t, fuse_file_info* info) {
   Call call(fs, req);
   if (fs.wire().resent) file->handle->RepeatErrors();
   file->lock_owners.erase(info->lock_owner);
-  fs.closed_locks().Closed(*file);
-  if (!fs.engine().HoldsLocks(file->inode(), info->lock_owner, false) && fs.engine().CloseNow(*file->handle)) {
+  const bool unlocks = fs.engine().HoldsLocks(file->inode(), info->lock_owner, false);
+  // A killed caller is let go before its unlock is done, so others may have to wait for that too.
+  if (unlocks || fs.MayOwnLocks(*file)) fs.closed_locks().Closed(*file);
+  if (!unlocks && fs.engine().CloseNow(*file->handle)) {
     call.Ok();
     return;
   }
