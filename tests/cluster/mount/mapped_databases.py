@@ -66,6 +66,13 @@ class Lmdb(TwoMounts):
         reader.end()
         here.do("db.put('new')")
 
+    def test_of_two_writers_one_succeeds_if_the_other_gives_up(self) -> None:
+        self.program(self.a, "Lmdb('db').close()")
+        writers = [self.program(mount, "db = Lmdb('db')") for mount in (self.a, self.b)]
+        for writer in writers:
+            writer.begin("with __import__('contextlib').closing(db): db.put('key')")
+        self.assertCountEqual([writer.answer() for writer in writers], ["ok", "EBUSY"])
+
     def test_other_files_beside_a_shared_database_can_be_written(self) -> None:
         self.program(self.a, "db = Lmdb('shared', NOSUBDIR); db.put('key'); db.close()")
         for mount in self.a, self.b:
