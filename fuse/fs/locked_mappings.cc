@@ -6,12 +6,14 @@
 
 #include <algorithm>
 #include <csignal>
+#include <memory>
 #include <optional>
 #include <set>
 #include <utility>
 
 #include "client/state/inode_state.h"
 #include "common/base/log.h"
+#include "fuse/fs/call.h"
 #include "fuse/fs/mount_fs.h"
 #include "fuse/proc/lineage.h"
 
@@ -29,6 +31,21 @@ constexpr Duration kMapsTimeout = 200ms;
 // After this many searches of /proc for a mapping of a file, try to take the file's exclusive lease. That succeeds if
 // no other client has the file open, and makes further searches unnecessary.
 constexpr uint32_t kSearchesForLease = 32;
+
+// How long a page fault waits for the exclusive lease. The kernel has locked the page, so a recall of the file would
+// wait for the fault, and the metaserver's answer may wait for that recall.
+constexpr Duration kFaultWaits = 200ms;
+
+size_t BudgetFor(const KernelFile& file) { return kLeastBudget + file.pages.cached.length() / kCachedPerByte; }
+
+Op OwnForMapping(MountFs& fs, FileHandle* handle, std::shared_ptr<OneShot<bool>> ended) {
+  const Using<FileHandle> use(fs, handle);
+  // The answer to an unlock that changes nothing tells the engine whether another client has the file open.
+  const client::LockRange nothing{.start = client::LockRange::kEnd};
+  if (co_await fs.engine().Unlock(handle->handle->cred(), handle->inode(), UINT64_MAX, false, nothing))
+    co_await fs.engine().OwnIfUnshared(*handle->handle);
+  ended->Set(true);
+}
 
 void NoteReleaser(KernelFile::Locked& locked, uint32_t process) {
   std::vector<uint32_t>& noted = locked.releasers;
@@ -66,8 +83,7 @@ Task<MappingSearch> LockedMappings::Search(KernelFile& file, uint32_t process, s
 // readers, whose cache would then be invalidated at each unlock.
 Task<bool> LockedMappings::MayHaveStores(KernelFile& file, uint32_t process, Role role) {
   if (file.locked.mapped) co_return true;
-  const MappingSearch search =
-      co_await Search(file, process, kLeastBudget + file.pages.cached.length() / kCachedPerByte);
+  const MappingSearch search = co_await Search(file, process, BudgetFor(file));
   file.locked.mapped |= search.found == SharedMapping::kWritable && file.MayBeMapped();
   if (search.gone) co_return role == Role::kOpener;
   co_return search.found >= (role == Role::kWriter ? SharedMapping::kReadOnly : SharedMapping::kUnknown);
@@ -141,6 +157,17 @@ Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, const client::Cre
 
 Task<void> LockedMappings::BeforeClose(FileHandle& handle) {
   if (!fs_.engine().IsSoleUser(*handle.handle)) co_await StoreWriteBacks(handle);
+}
+
+Task<void> LockedMappings::BeforeFirstFill(FileHandle& handle, uint32_t process) {
+  if (process == 0 || fs_.engine().IsSoleUser(*handle.handle)) co_return;
+  const MappingSearch search = co_await Search(*handle.kernel, process, BudgetFor(*handle.kernel));
+  if (search.found != SharedMapping::kWritable) co_return;
+  const auto ended = std::make_shared<OneShot<bool>>(fs_.loop());
+  const std::unique_ptr<EventLoop::Timer> limit = fs_.loop().RunAfter(kFaultWaits, [ended] { ended->Set(false); });
+  OwnForMapping(fs_, &handle, ended);
+  OneShot<bool>& end = *ended;
+  co_await end;
 }
 
 Task<bool> LockedMappings::BeforeSharing(KernelFile& file) {

@@ -43,6 +43,9 @@ class LockedMappings {
   // releasing the locks of a closed descriptor or an exiting process. The kernel has then already written the pages
   // back by itself.
   Task<void> BeforeClose(FileHandle& handle);
+  // Call before the kernel first reads pages through `handle`. If `process` maps the file for writing, takes the
+  // exclusive lease unless another client has the file open. The next opener must then recall it, and sees the stores.
+  Task<void> BeforeFirstFill(FileHandle& handle, uint32_t process);
   // Call before another client may read the file. Returns whether the kernel's pages must be invalidated first, because
   // they may hold mapped writes.
   Task<bool> BeforeSharing(KernelFile& file);

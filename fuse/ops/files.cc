@@ -133,6 +133,8 @@ Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, 
   if (for_pages) {
     fs.files().UsesPages(cached);
     cached.FillsPages({offset, offset + size});
+    if ((file->flags & O_ACCMODE) == O_RDWR && !std::exchange(file->has_filled, true))
+      co_await fs.mappings().BeforeFirstFill(*file, call.process());
   }
   std::list<KernelFile::PageRead>& reads = cached.in_flight.reads;
   auto listed = reads.end();

@@ -5,7 +5,8 @@ import unittest
 
 from support.dev_cluster import worker_of
 from support.program import Program
-from support.user_site import UserSite, home
+from support.user_site import HOMES, UserSite, home
+from support.users import ANN
 from support.wait import await_that
 
 TAKE = {"posix": "posix(fd)", "ofd": "ofd(fd)", "flock": "flock(fd)"}
@@ -123,15 +124,6 @@ class LockedMappings(unittest.TestCase):
         neighbour.await_answer("flock(opened('file'))", "ok")
         self.assertEqual(self.on_b.run("value = pages[0]"), found)
 
-    def test_an_unlock_says_that_the_stores_were_refused(self) -> None:
-        self.on_a.do("fcntl.lockf(opened('db'), fcntl.LOCK_SH, 1)")  # as a database does before it opens its index
-        self.map_on("index", self.on_a, self.on_b)
-        self.on_a.do("posix(fd)")
-        self.site.run("mode", "read-only")
-        self.assertEqual(self.on_a.run(f"pages[0] = 65; {UNLOCK['posix']}"), "EIO")
-        self.assertEqual(self.on_a.run("posix(fd)"), "EIO", "a database ignores the unlock's error")
-        self.on_a.do("posix(fd)")
-
     def test_a_later_open_sees_stores_without_a_lock(self) -> None:
         store = "pages = mmap.mmap(fd, 0); pages[:] = b'new'"
         child = f"if not os.fork(): {store}; os.write(done[1], b'x'); os.read(end[0], 1); os._exit(0)"
@@ -142,6 +134,12 @@ class LockedMappings(unittest.TestCase):
                 self.on_a.do(line)
             self.assertEqual(self.on_b.run(f"value = open('{name}').read()"), "new", name)
         self.on_a.do("os.write(end[1], b'x'); os.wait()")
+
+    def test_even_if_the_opener_has_had_the_file_cached(self) -> None:
+        self.on_b.do("os.write(fd := opened('file'), b'old'); os.close(fd)")
+        await_that("it is closed", lambda: not self.site.ask("stat", f"shoal:/{HOMES[ANN]}/file")["open_by"])
+        self.on_a.do("pages = mmap.mmap(opened('file'), 0); pages[:] = b'new'")
+        self.on_b.await_answer("value = open('file').read()", "new", 5)  # the kernel would write back after 30 s
 
     def test_an_unlock_does_not_read_unrelated_mappings(self) -> None:
         def read_by_mount() -> int:

@@ -114,21 +114,20 @@ class RefusedWrites(TwoMounts):
 
     capacity = "100MiB"
 
-    def test_a_full_cluster_can_be_read(self) -> None:
+    def fill(self, program: Program) -> None:
+        program.do("filler = os.open('filler', os.O_WRONLY | os.O_CREAT)")
+        for size in 1 << 20, 4096:
+            self.assertEqual(program.run(f"while True: os.write(filler, b'x' * {size})"), "ENOSPC")
+
+    def test_a_full_cluster_kills_nobody(self) -> None:
         on_a, on_b = self.connect("a"), self.connect("b")
         on_a.do(insert("a"))
-        on_a.do("filler = os.open('filler', os.O_WRONLY | os.O_CREAT)")
-        for size in 1 << 20, 4096:
-            self.assertEqual(on_a.run(f"while True: os.write(filler, b'x' * {size})"), "ENOSPC")
+        for program in on_a, on_b:
+            program.do("fd = opened('holes'); os.ftruncate(fd, 1 << 16); pages = mmap.mmap(fd, 0)")
+        self.fill(on_a)
         self.assertEqual(on_b.run(ROWS), "a")
         self.assertEqual(on_a.run(insert("b", 9000)), "SQLITE_FULL")
         self.check(on_b, "a")
-
-    def test_a_read_only_cluster_kills_nobody(self) -> None:
-        on_a, on_b = self.connect("a"), self.connect("b")
-        on_a.do(insert("a"))
-        self.site.run("mode", "read-only")
-        self.assertRegex(on_b.run(ROWS), "^(a|SQLITE_.*)$")
-        self.assertRegex(on_a.run(insert("b")), "^SQLITE_")
-        self.site.run("mode", "normal")
-        self.check(self.connect("b"), "a")
+        # Unlike those into the index, these stores need room. A database would ignore the unlock's error.
+        self.assertEqual(on_a.run("posix(fd); pages[:] = b'x' * len(pages); fcntl.lockf(fd, fcntl.LOCK_UN)"), "EIO")
+        self.assertEqual([on_a.run("posix(fd)") for _ in range(2)], ["EIO", "ok"])
