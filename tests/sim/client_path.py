@@ -13,7 +13,8 @@ _clients: dict[str, shoal.FileSystem] = {}
 class ClientPath(pathlib.PosixPath):
     """A path /client-N/PATH, which means PATH in the file system of registered client N.
 
-    Only the methods below, and those built on them, work. Functions of `os` do not find such a path.
+    Only the methods below, `read_bytes` and `write_bytes` work. Functions of `os` do not find such a path, and nor do
+    the methods that call them, such as `exists`.
     """
 
     @classmethod
@@ -36,6 +37,9 @@ class ClientPath(pathlib.PosixPath):
     def stat(self, *, follow_symlinks: bool = True) -> os.stat_result:
         status: os.stat_result = self.client.stat(self.inside, follow_symlinks=follow_symlinks)
         return status
+
+    def lstat(self) -> os.stat_result:
+        return self.stat(follow_symlinks=False)
 
     def iterdir(self) -> Generator["ClientPath", None, None]:
         return (self / name for name in self.client.listdir(self.inside))
