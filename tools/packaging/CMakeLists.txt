@@ -100,11 +100,9 @@ foreach(SERVER metaserver chunkserver)
   set(CPACK_DEBIAN_${upper}_PACKAGE_CONTROL_EXTRA ${preinst} ${control}/postinst ${control}/prerm ${control}/postrm)
 endforeach()
 file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/conffiles "/etc/logrotate.d/shoal\n")
-file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/triggers "activate-noawait ldconfig\n")
 # Programs run with all later versions of the library. CPack would list the private libstdc++ too.
 file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/client/shlibs "libshoal 0 shoal-client (>= ${CPACK_PACKAGE_VERSION})\n")
-# CPack writes scripts that call ldconfig, too, unless scripts are named here.
-set(CPACK_DEBIAN_CLIENT_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_BINARY_DIR}/client/conffiles ${CMAKE_CURRENT_BINARY_DIR}/client/triggers
+set(CPACK_DEBIAN_CLIENT_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_BINARY_DIR}/client/conffiles
   ${CMAKE_CURRENT_BINARY_DIR}/client/shlibs ${preinst}
   ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/postinst ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/prerm
   ${CMAKE_CURRENT_SOURCE_DIR}/debian/client/postrm)

@@ -118,7 +118,7 @@ class Room:
             said = self.server.run(f"cd old; mkdir -p at; ! ./{command}", 120)
             assert "wire version" in said, said
             print(f"{command}: {said}")
-        self.server.run(f"cd old; systemd-run --unit old --same-dir ./{chunkserver}")
+        self.server.run(f"cd old; mkdir data; systemd-run --unit old --same-dir ./{chunkserver}")
         refusal = "journalctl --unit old --output cat | grep -m 1 'wire version'"
         await_that("the old chunkserver is refused", lambda: self.server.succeeds(refusal))
         print("shoal-chunkserver:", self.server.run(refusal))
