@@ -23,8 +23,8 @@ class RunningPrograms : public testing::Test {
   }
 
   test::InProcessCluster cluster;
-  test::Relay relay{cluster.meta_address().port};
-  test::Client writer{cluster}, runner{relay.address()};
+  test::Relay to_writer{cluster.meta_address().port}, to_runner{cluster.meta_address().port};
+  test::Client writer{to_writer.address()}, runner{to_runner.address()};
   InodeId inode;
 };
 
@@ -37,9 +37,9 @@ TEST_F(RunningPrograms, AProgramStartsWithoutARequestUnlessItIsBeingWritten) {
   writer.Close(std::move(file));
   runner.Close(runner.Open(inode, kOpenToExecute));
 
-  relay.LoseRequests();
+  to_runner.LoseRequests();
   runner.Close(runner.Open(inode, kOpenToExecute));
-  relay.Heal();
+  to_runner.Heal();
 }
 
 // The metaserver's question whether the file is open can overtake its answer to that open.
@@ -68,8 +68,10 @@ TEST_F(RunningPrograms, RacingOpensNeverBothSucceed) {
 TEST_F(RunningPrograms, AWriterThatWasAwayWhenItStartedCannotChangeIt) {
   HandlePtr file = writer.Open(inode, O_WRONLY);
   ASSERT_TRUE(writer.Run(writer.engine().Fsync(*file, false)));
+  to_writer.LoseRequests();
   Operator(cluster.meta_address()).Evict(0);
   HandlePtr running = runner.Open(inode, kOpenToExecute);
+  to_writer.Heal();
   ASSERT_TRUE(running);
   const bool written = writer.Run(writer.engine().Write(*file, 0, Buffer::CopyOf("new"))).has_value();
   EXPECT_FALSE(written && writer.Run(writer.engine().Fsync(*file, false)));
