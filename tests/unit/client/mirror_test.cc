@@ -26,7 +26,7 @@ void ChangeMirroredTree(FileSystem& fs, std::mt19937_64& random) {
   switch (const uint64_t kind = random() % 22) {
     case 0:
     case 1:
-    case 2: return void((fs.Unlink(path), fs.Mkdir(path)));
+    case 2: return void((void(fs.Unlink(path)), fs.Mkdir(path)));
     case 3:
     case 4: return void(fs.Rename(path, other));
     case 5: return void(fs.Rename(path, "/swap") && fs.Rename(other, path) && fs.Rename("/swap", other));
