@@ -123,10 +123,10 @@ class RefusedWrites(TwoMounts):
         on_a, on_b = self.connect("a"), self.connect("b")
         on_a.do(insert("a"))
         for program in on_a, on_b:
-            program.do("fd = opened('holes'); os.ftruncate(fd, 1 << 16); pages = mmap.mmap(fd, 0)")
+            program.do("fd = opened('holes'); os.ftruncate(fd, 4 << 20); pages = mmap.mmap(fd, 0)")
         self.fill(on_a)
         self.assertEqual(on_b.run(ROWS), "a")
-        self.assertEqual(on_a.run(insert("b", 9000)), "SQLITE_FULL")
+        self.assertEqual(on_a.run(insert("b", 4 << 20)), "SQLITE_FULL")
         self.check(on_b, "a")
         # Unlike those into the index, these stores need room. A database would ignore the unlock's error.
         self.assertEqual(on_a.run("posix(fd); pages[:] = b'x' * len(pages); fcntl.lockf(fd, fcntl.LOCK_UN)"), "EIO")
