@@ -66,7 +66,7 @@ TEST_F(RenameTest, ReplacesAFile) {
 }
 
 TEST_F(RenameTest, AReplacedOpenFileBecomesAnOrphan) {
-  fs.Create(a, "x");
+  ASSERT_TRUE(fs.Create(a, "x"));
   uint64_t y = fs.CreateFile(a, "y", 0644, true)->attr().inode();
   ASSERT_TRUE(fs.Rename(a, "x", a, "y"));
   EXPECT_EQ(fs.Stat(y)->nlink(), 0u);
@@ -96,7 +96,7 @@ TEST_F(RenameTest, LeavesAWhiteoutBehind) {
 
 TEST_F(RenameTest, TwoNamesOfOneFileStay) {
   uint64_t x = fs.Create(a, "x")->inode();
-  fs.Link(x, b, "y");
+  ASSERT_TRUE(fs.Link(x, b, "y"));
   ASSERT_TRUE(fs.Rename(a, "x", b, "y"));
   EXPECT_EQ(At(a, "x"), x);
   EXPECT_EQ(At(b, "y"), x);
@@ -118,9 +118,9 @@ TEST_F(RenameTest, MovingADirectoryMovesItsLink) {
 TEST_F(RenameTest, ReplacesAnEmptyDirectoryOnly) {
   uint64_t d = fs.Mkdir(a, "d")->inode();
   uint64_t e = fs.Mkdir(b, "e")->inode();
-  fs.Create(e, "file");
+  ASSERT_TRUE(fs.Create(e, "file"));
   EXPECT_EQ(CodeOf(fs.Rename(a, "d", b, "e")), ErrorCode::kNotEmpty);
-  fs.Unlink(e, "file");
+  ASSERT_TRUE(fs.Unlink(e, "file"));
   ASSERT_TRUE(fs.Rename(a, "d", b, "e"));
   EXPECT_EQ(At(b, "e"), d);
   EXPECT_EQ(fs.Stat(b)->nlink(), 3u);
@@ -129,8 +129,8 @@ TEST_F(RenameTest, ReplacesAnEmptyDirectoryOnly) {
 }
 
 TEST_F(RenameTest, KindsMustFit) {
-  fs.Create(a, "file");
-  fs.Mkdir(a, "dir");
+  ASSERT_TRUE(fs.Create(a, "file"));
+  ASSERT_TRUE(fs.Mkdir(a, "dir"));
   EXPECT_EQ(CodeOf(fs.Rename(a, "file", a, "dir")), ErrorCode::kIsDirectory);
   EXPECT_EQ(CodeOf(fs.Rename(a, "file", kRoot, "a")), ErrorCode::kNotEmpty) << "it holds the source";
   EXPECT_EQ(CodeOf(fs.Rename(a, "dir", a, "file")), ErrorCode::kNotDirectory);
@@ -143,7 +143,7 @@ TEST_F(RenameTest, NotIntoItself) {
   EXPECT_EQ(CodeOf(fs.Rename(a, "d", d, "x")), ErrorCode::kInvalidArgument);
   EXPECT_EQ(CodeOf(fs.Rename(d, "e", kRoot, "a")), ErrorCode::kNotEmpty);
   EXPECT_EQ(CodeOf(fs.Rename(kRoot, "a", e, "x", kExchange)), ErrorCode::kNotFound);
-  fs.Create(e, "x");
+  ASSERT_TRUE(fs.Create(e, "x"));
   EXPECT_EQ(CodeOf(fs.Rename(kRoot, "a", e, "x", kExchange)), ErrorCode::kInvalidArgument);
   EXPECT_EQ(CodeOf(fs.Rename(e, "x", kRoot, "a", kExchange)), ErrorCode::kInvalidArgument);
 }
@@ -155,7 +155,7 @@ TEST_F(RenameTest, DotsAreBusy) {
 
 TEST_F(RenameTest, NoReplace) {
   uint64_t x = fs.Create(a, "x")->inode();
-  fs.Create(b, "y");
+  ASSERT_TRUE(fs.Create(b, "y"));
   EXPECT_EQ(CodeOf(fs.Rename(a, "x", b, "y", kNoReplace)), ErrorCode::kExists);
   ASSERT_TRUE(fs.Rename(a, "x", b, "z", kNoReplace));
   EXPECT_EQ(At(b, "z"), x);
@@ -166,7 +166,7 @@ TEST_F(RenameTest, NoReplace) {
 TEST_F(RenameTest, ExchangeOfAFileAndADirectory) {
   uint64_t x = fs.Create(a, "x")->inode();
   uint64_t d = fs.Mkdir(b, "d")->inode();
-  fs.Create(d, "inside");
+  ASSERT_TRUE(fs.Create(d, "inside"));
   ASSERT_TRUE(fs.Rename(a, "x", b, "d", kExchange));
   EXPECT_EQ(At(a, "x"), d);
   EXPECT_EQ(At(b, "d"), x);
