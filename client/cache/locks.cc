@@ -403,9 +403,7 @@ void Locks::Lose(const LockTable& lost, std::unordered_set<InodeId> files) {
 
 void Locks::FillOpen(pb::OpenSessionRequest& request) {
   AddLocks(table_.held(), request);
-  // A process that takes over a mount too late retakes no lock, since it may fail the file's handles (Succession).
-  const bool retakes = !core_.inheriting && std::cmp_less_equal(request.locks_size(), kMaxRetaken);
-  if (request.session() != 0 || retakes) return;
+  if (request.session() != 0 || std::cmp_less_equal(request.locks_size(), kMaxRetaken)) return;
   request.clear_locks();
   const LockTable lost = std::exchange(table_, LockTable(core_.journal));
   Lose(lost, std::exchange(unlocked_early_, {}));

@@ -1,5 +1,7 @@
 #include "metaserver/sessions/lock_ops.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <tuple>
 
@@ -270,7 +272,9 @@ void LockOps::Retake(SessionId session, const pb::OpenSessionRequest& request, p
 void LockOps::SessionOpened(const Session& opened, const pb::OpenSessionRequest& request,
                             pb::OpenSessionResponse& response) {
   const SessionId session = opened.id;
-  holders_.try_emplace(session, Holder{{opened.client_uuid, opened.client_key}});
+  // Only the process that has lost a lock may retake it. One that takes a mount over too late may fail the file's
+  // handles (client/ops/succession.h), and so must not keep others out.
+  holders_[session].client = {fmt::format("{}/{}", opened.client_uuid, opened.generation), opened.client_key};
   if (!response.resumed()) return Retake(session, request, response);
   table_.DropWaits(session);  // the client resends the lock requests that it still waits for
   // Don't restore locks already recorded as lost. The client has not learned of the loss yet, and others may have held
