@@ -9,6 +9,7 @@
 
 #include "tests/cluster/support/cluster.h"
 #include "tests/cluster/support/standbys.h"
+#include "tests/support/eventually.h"
 #include "tests/support/paths.h"
 
 namespace shoal::test {
@@ -101,13 +102,11 @@ TEST(Formats, Version2OpensWhole) {
   ExpectSoundAndUsable(*cluster);
 }
 
-TEST(Formats, AnOlderClusterGetsItsOwnBackupByTheCommandThatStatusSuggests) {
+TEST(Formats, AnOlderClusterGetsItsOwnBackup) {
   std::unique_ptr<Cluster> cluster = Unpack("v4.tar.gz");
   ASSERT_NE(cluster, nullptr);
   cluster->StartMissing();
-  EXPECT_TRUE(cluster->Shoal({"status"}).out.contains("to start: shoal meta backup --to-cluster"));
-  EXPECT_FALSE(std::filesystem::exists(cluster->dir() + "/chunkserver-1/metadata"));
-  EXPECT_FALSE(cluster->Json({"meta", "backup", "--to-cluster"})["servers"].empty());
+  EXPECT_TRUE(Eventually([&] { return std::filesystem::exists(cluster->dir() + "/chunkserver-1/metadata"); }));
   EXPECT_EQ(cluster->Json({"status"})["metadata"]["cluster_backup"]["on"], true);
 }
 

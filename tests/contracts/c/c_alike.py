@@ -249,6 +249,7 @@ def play(seed: str, user: int) -> None:
     root = f"/alike-{seed}-{os.getpid()}"
     assert call(shoal, "mkdir", fs, root.encode(), 0o700) == call(shoal, "chown", fs, root.encode(), user, -1) == 0
     shared = share(fs, root, user)
+    random.Random(seed)  # imports a module, which `user` may not be allowed to read
     if user != os.geteuid():
         os.setgroups([])
         os.setresgid(user, user, user)

@@ -3,14 +3,25 @@
 
 #include "common/proto/events.pb.h"
 #include "common/proto/meta.pb.h"
-#include "tests/support/in_process_cluster.h"
+#include "metaserver/server/server.h"
+#include "tests/support/held_port.h"
 #include "tests/support/raw_client.h"
+#include "tests/support/temp_dir.h"
 
 namespace shoal::test {
 namespace {
 
 TEST(WireVersion, HealthNamesARefusedProgram) {
-  InProcessCluster cluster({.chunkservers = 1, .replicas = 1, .min_copies = 1});
+  const TempDir dir;
+  const HeldPort port;
+  const Address address{"127.0.0.1", port.number()};
+  MetaServerOptions options;
+  options.data_dir = dir.path() + "/meta";
+  options.listen = address;
+  options.key = ClusterKey::ForTest();
+  options.guarded = true;  // as in the real program: the guard sees who is refused
+  MetaServer server(std::move(options));
+  ASSERT_TRUE(server.Start());
   RpcContext older;
   older.key = ClusterKey::ForTest();
   older.name = "mount:/mnt/old";
@@ -18,7 +29,7 @@ TEST(WireVersion, HealthNamesARefusedProgram) {
   EventLoop loop("older");
   loop.Start();
   std::optional<Channel> channel;
-  loop.Sync([&] { channel.emplace(loop, older, cluster.meta_address()); });
+  loop.Sync([&] { channel.emplace(loop, older, address); });
   const auto refused = RunOn(loop, channel->Get(10s));
   RunOn(loop, channel->Stop());
   loop.Sync([&] { channel.reset(); });
@@ -27,7 +38,7 @@ TEST(WireVersion, HealthNamesARefusedProgram) {
 
   pb::TopRequest request;
   request.set_overview(true);
-  const auto top = Raw(cluster.meta_address(), ClusterKey::ForTest()).Ask<pb::TopResponse>(pb::TOP, request);
+  const auto top = Raw(address, ClusterKey::ForTest()).Ask<pb::TopResponse>(pb::TOP, request);
   ASSERT_TRUE(top);
   const auto& checks = top->message.overview().checks();
   const auto found = std::ranges::find(checks, "OTHER_WIRE_VERSION", &pb::HealthCheck::code);

@@ -114,7 +114,9 @@ class CheckTest : public testing::Test {
     EXPECT_TRUE(test::Eventually([&] {
       auto answer = client->Call<pb::ScrubResponse>(pb::SCRUB, request);
       if (!answer) return false;
-      *last.mutable_findings() = answer->findings();
+      const std::string& flags = answer->repaired();
+      for (int i = 0; i < last.findings_size(); ++i)
+        last.mutable_findings(i)->set_repaired((static_cast<uint8_t>(flags.at(i / 8)) >> i % 8 & 1) != 0);
       return !wait_for_repair || std::ranges::all_of(last.findings(), [](const auto& f) { return f.repaired(); });
     })) << last.DebugString();
     return last;
