@@ -8,7 +8,7 @@ namespace shoal::fuse {
 
 FakeKernel::FakeKernel(uint64_t seed, KernelTraits traits, bool mapped, std::optional<Step> omitted)
     : random_(seed), traits_(traits), omitted_(omitted) {
-  file_.size.emplace();
+  file_.size = KernelFile::SizeBounds{};
   file_.pages.used = true;
   file_.handles = {.all = 1, .read_write = mapped ? 1U : 0U};
 }
