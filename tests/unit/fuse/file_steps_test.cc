@@ -17,7 +17,7 @@ Extent Pages(uint64_t first, uint64_t end) { return {first * PageSize(), end * P
 
 KernelFile Plain() {
   KernelFile file(InodeId(7));
-  file.size.emplace();
+  file.size = KernelFile::SizeBounds{};
   file.handles.all = 1;
   return file;
 }
