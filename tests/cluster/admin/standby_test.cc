@@ -145,12 +145,14 @@ TEST_F(Standbys, ATakeOverWaitsForTheCachesOfAClientThatKnowsNoStandbys) {
   AddSetting("session-timeout = 24s");  // a client then trusts its cache for 20 s (5/6 of the timeout)
   const std::string primary = PrimaryOf(*cluster_);
   const std::vector<std::string> standbys = StandbysOf(*cluster_);
+  const Result<Address> address = Address::Parse(AddressOf(primary), 0);
+  ASSERT_TRUE(address);
   ASSERT_TRUE(Says(Shoal({"meta", "standby", "disable"}), 0, "is the only metaserver now"));
   EventLoop loop("client");
   loop.Start();
   RpcContext context;
   context.key = *ClusterKey::Load(cluster_->dir() + "/cluster.key");
-  auto channel = std::make_unique<Channel>(loop, context, *Address::Parse(AddressOf(primary), 0));
+  auto channel = std::make_unique<Channel>(loop, context, *address);
   pb::OpenSessionRequest request;
   request.set_client_uuid("old");
   request.set_name("an old mount");
