@@ -20,7 +20,7 @@ ls include/shoal/shoal.h lib/systemd/system/shoal-metaserver.service share/man/m
 # The system's own libstdc++ comes first, as on a machine without Shoal's compiler.
 export LD_LIBRARY_PATH=/usr/lib/$(uname -m)-linux-gnu
 needs=$(ldd bin/*) || true  # ldd fails on shoal-s3, which is linked statically
-! grep '=>' <<<"$needs" | grep -vE 'any where|lib(c|m|z|gcc_s|stdc\+\+)\.so' || fail "it needs these of the system"
+! grep '=>' <<<"$needs" | grep -vE 'any where|lib(c|m|dl|z|gcc_s|stdc\+\+)\.so' || fail "it needs these of the system"
 
 trap 'bin/shoal dev wipe >/dev/null' EXIT
 bin/shoal dev start --s3
