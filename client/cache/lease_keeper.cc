@@ -204,7 +204,8 @@ Task<bool> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared, uint64_t keep_be
   // A restarted metaserver repeats its recall, so wait for any recall of this inode that is still running.
   while (core_.ending.IsInRecall(inode)) co_await given_up_.Wait();
   core_.ending.Recall(inode, core_.leases.ClaimOf(inode), caches_ && invalidations_->Find(inode));
-  if (caches_ && (keep_shared || keep_below)) {
+  // Under a shared lease, others could read the file already, so its mappings owe them nothing new.
+  if (caches_ && (keep_shared || keep_below) && core_.leases.ModeOf(inode) != LeaseMode::kShared) {
     const bool drops_all = co_await caches_->HasLockedStores(inode);
     keep_shared &= !drops_all;
     if (drops_all) keep_below = 0;
