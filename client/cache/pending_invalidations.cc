@@ -3,7 +3,9 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <utility>
 
+#include "client/sync/mapped_stores.h"
 #include "common/base/test_cap.h"
 
 namespace shoal::client {
@@ -46,18 +48,19 @@ void PendingInvalidations::LosePages(InodeState& state) {
   Add(std::move(one));
 }
 
-Task<bool> PendingInvalidations::AwaitTruncation(InodeId file, Duration limit, std::function<bool()> enough) {
+Task<bool> PendingInvalidations::AwaitTruncation(InodeId file, std::function<bool()> enough) {
   const StatePtr state = core_.Find(file);
   if (!state) co_return true;
-  const SteadyTime until = Core::Now() + limit;
+  const SteadyTime until = Core::Now() + MappedStores::kAwaitsTruncation;
   // The next truncation may begin between two looks, so also watch the epoch, which each truncation raises.
   const uint64_t epoch = state->data_epoch;
-  while (state->writes_blocked && state->data_epoch == epoch && !enough()) {
+  for (bool told = false; state->writes_blocked && state->data_epoch == epoch && !enough();) {
     if (core_.stopping) co_return false;
     if (core_.WritesBack(file) && (Core::Now() > until || Find(file))) {
       LosePages(*state);
       co_return false;
     }
+    if (core_.WritesBack(file) && !std::exchange(told, true)) core_.tasks.Spawn(core_.DelayRecall(file));
     co_await core_.loop.Sleep(1ms);
   }
   co_return true;

@@ -33,9 +33,10 @@ class PendingInvalidations {
   // of a lost lease: they are invalidated in the background, and written only if no other client has changed the file.
   void LosePages(InodeState& state);
   // Waits until this client's running truncation of the file has ended, which holds dirty pages back, or until `enough`
-  // returns true. During a recall, gives up after `limit`, or at once if the file is listed; then calls LosePages and
-  // returns false. Other calls that block the file's writes, such as fallocate, count as truncations.
-  Task<bool> AwaitTruncation(InodeId file, Duration limit, std::function<bool()> enough);
+  // returns true. During a recall, gives up after MappedStores::kAwaitsTruncation, or at once if the file is listed;
+  // then calls LosePages and returns false. Other calls that block the file's writes, such as fallocate, count as
+  // truncations. Requires that the kernel's cached attributes are invalidated.
+  Task<bool> AwaitTruncation(InodeId file, std::function<bool()> enough);
   // Returns the inode's entry, or null if the inode is not waiting for invalidation.
   const One* Find(InodeId inode) const {
     const auto found = entries_.find(inode);

@@ -12,6 +12,7 @@
 #include "common/cluster/acl.h"
 #include "common/cluster/posix_rules.h"
 #include "common/os/processors.h"
+#include "common/proto/lease.pb.h"
 
 namespace shoal::client {
 namespace {
@@ -158,6 +159,14 @@ Task<Status> Core::Refresh(StatePtr state) {
 }
 
 void Core::RefreshInBackground(StatePtr state) { tasks.Spawn(RefreshAlone(*this, std::move(state))); }
+
+Task<void> Core::DelayRecall(InodeId inode) {
+  const Cred cred;
+  pb::DelayRecallRequest request;
+  request.set_inode(inode.value);
+  // If this fails, the recall's wait ends at its time limit.
+  (void)co_await session.Call<pb::DelayRecallResponse>(pb::DELAY_RECALL, request, cred, CallKind::kUnqueued);
+}
 
 void Core::MayBeCut(InodeId inode) {
   leases.Changed(inode);

@@ -130,6 +130,9 @@ struct Core {
 
   // Whether the client is writing the file back under a lease that the metaserver has recalled.
   bool WritesBack(InodeId inode) const { return ending.Permit(inode, LeaseUse::kWriteBack); }
+  // Tells the metaserver that the file's recall is waiting for this client's own truncation, which may in turn be
+  // waiting for another client in the same position. Requires that the kernel's cached attributes are invalidated.
+  Task<void> DelayRecall(InodeId inode);
 
   // Whether no other client has the file open, and none can open it without a recall of this client's lease.
   bool IsSoleUser(const InodeState& state) const {

@@ -57,6 +57,7 @@ void MappedStores::Cut(InodeState& state, uint64_t size) const {
 // Waits, for a limited time, for a truncation that has overtaken the held pages (Writer::BeginTruncation).
 Task<void> MappedStores::AwaitTruncation(StatePtr state) {
   if (!state->writes_blocked || state->held.empty()) co_return;
+  core_.tasks.Spawn(core_.DelayRecall(state->inode));
   bool late = false;
   const auto timer = core_.loop.RunAfter(kAwaitsTruncation, [&late, &state] {
     late = true;

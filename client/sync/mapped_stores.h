@@ -23,7 +23,8 @@ namespace shoal::client {
 class MappedStores {
  public:
   // How long a lease recall waits for a truncation by this client, which holds the file's dirty pages back. The wait
-  // must end, because the truncation may itself be waiting for another client that is in the same position.
+  // must end, because the metaserver evicts a client that does not answer, and the truncation may be waiting for one
+  // that is frozen.
   static constexpr std::chrono::seconds kAwaitsTruncation{2};
 
   MappedStores(Core& core, Writer& writer, Reader& reader) : core_(core), writer_(writer), reader_(reader) {}

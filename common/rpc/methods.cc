@@ -68,6 +68,7 @@ uint32_t TraitsOf(pb::Method method) {
     case pb::LEND_KEY: return kForClients;
 
     case pb::ACQUIRE_LEASE: return kForClients;
+    case pb::DELAY_RECALL: return kForClients;
 
     case pb::LIST_CLIENTS: return kDuringHandIn | kForMonitors;
     case pb::LIST_LOCKS: return 0;

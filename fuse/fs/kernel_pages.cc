@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "client/cache/pending_invalidations.h"
-#include "client/sync/mapped_stores.h"
 #include "common/base/log.h"
 #include "fuse/fs/mount_fs.h"
 
@@ -16,8 +15,6 @@ constexpr Duration kPageLocked = 5ms;
 constexpr Duration kPageUnlocked = 1s;
 constexpr Duration kLookAtDrops = 1ms;
 constexpr Duration kQueueDrains = 10s;
-// How long a recall waits for a truncation that might hold dirty pages back, although nothing shows that there are any.
-constexpr Duration kJustInCase = 100ms;
 const int64_t kPage = static_cast<int64_t>(PageSize());
 
 bool HasEndedOrSleeps(const NotificationPtr& drop) { return drop->done || Notifier::Sleeps(drop); }
@@ -77,7 +74,7 @@ Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
     // wait for blocked invalidations only if there may be dirty pages, and not for ever.
     if (!fs_.engine().Truncates(inode) || !std::ranges::all_of(calls, HasEndedOrSleeps)) continue;
     if (file.MayBeMapped()) {
-      const bool moved_on = co_await AwaitTruncation(file, client::MappedStores::kAwaitsTruncation, calls);
+      const bool moved_on = co_await AwaitTruncation(file, calls);
       if (moved_on) continue;
     }
     if (calls.empty()) BeginDrop(file, std::nullopt, first);
@@ -99,10 +96,10 @@ Task<bool> KernelPages::DropAll(KernelFile& file, uint64_t from) {
 }
 
 // Waits until the file's running truncation has ended, or the `blocked` invalidations have, if any are given. Returns
-// false if a recall can't wait for that within `limit`; the file's dirty pages then count as lost.
-Task<bool> KernelPages::AwaitTruncation(const KernelFile& file, Duration limit, Notifications blocked) {
+// false if a recall can't wait that long; the file's dirty pages then count as lost.
+Task<bool> KernelPages::AwaitTruncation(const KernelFile& file, Notifications blocked) {
   return fs_.caches().invalidations().AwaitTruncation(
-      file.inode, limit, [blocked = std::move(blocked)] { return !blocked.empty() && AreDone(blocked); });
+      file.inode, [blocked = std::move(blocked)] { return !blocked.empty() && AreDone(blocked); });
 }
 
 // Waits until the engine has the dirty pages that an invalidation has taken out of the kernel's cache.
@@ -112,8 +109,7 @@ Task<void> KernelPages::AwaitDirtyPages(const KernelFile& file) {
     const bool seen = !file.in_flight.write_backs.empty();
     const bool hidden = fs_.kernel().queues_copies && file.MayBeMapped() && file.pages.cached.length() > 0;
     if (!seen && !hidden) co_return;
-    const Duration limit = seen ? Duration(client::MappedStores::kAwaitsTruncation) : kJustInCase;
-    const bool ended = co_await AwaitTruncation(file, limit, Notifications());
+    const bool ended = co_await AwaitTruncation(file, Notifications());
     if (!ended) co_return;
     co_await fs_.caches().AwaitEndsGiven(file.inode);  // the truncating thread sends the queued pages when it runs
     co_await AwaitQueued(file);

@@ -43,7 +43,7 @@ class KernelPages {
   Task<void> AwaitQueued(const KernelFile& file);
 
  private:
-  Task<bool> AwaitTruncation(const KernelFile& file, Duration limit, Notifications blocked);
+  Task<bool> AwaitTruncation(const KernelFile& file, Notifications blocked);
   Task<void> AwaitDirtyPages(const KernelFile& file);
   std::vector<int64_t> PagesOfWaitingWrites(InodeId file) const;
   // Starts to drop the page with the index `page`, or, if that is not given, all pages from the index `first` on.

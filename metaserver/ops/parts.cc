@@ -195,7 +195,7 @@ Status CheckNotRunning(const Namespace& ns, View& view, InodeId id, const pb::In
 }
 
 Status TruncateForOpen(const Namespace& ns, View& view, InodeId id) {
-  TRY(ns.leases.Write(view, view.session(), id, WriteKind::kResize));
+  TRY(ns.leases.Truncate(view, view.session(), id, 0));
   TRY(view.WaitWhileBusy(id));
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
   if (inode->size() > 0 || inode->extents() > 0) {

@@ -156,7 +156,7 @@ Status SetAttr(const Namespace& ns, View& view, const Request& request, pb::Attr
   if (request.has_size()) {
     TRY(CheckWritable(ns, view));
     TRY(CheckNotRunning(ns, view, id, *inode));
-    TRY(ns.leases.Write(view, view.session(), id, WriteKind::kResize));
+    TRY(ns.leases.Truncate(view, view.session(), id, request.size()));
     TRY(view.WaitWhileBusy(id));
     TRY(ns.chunks.Truncate(view, id, request.size()));
   }

@@ -1,4 +1,4 @@
-// Handles ACQUIRE_LEASE, and LIST_LEASES, which serves diagnostic commands.
+// Handles ACQUIRE_LEASE, DELAY_RECALL, and LIST_LEASES, which serves diagnostic commands.
 #include <algorithm>
 
 #include "common/proto/lease.pb.h"
@@ -18,6 +18,7 @@ constexpr int kMaxAlone = 4096;
 
 void Leases::Register() {
   driver_.OnTask(pb::ACQUIRE_LEASE, this, &Leases::Acquire);
+  driver_.OnTask(pb::DELAY_RECALL, this, &Leases::Delay);
   driver_.OnTask(pb::LIST_LEASES, this, &Leases::List);
   applier_.Watch(KeyKind::kInode, this);
   sessions_.OnEnded([this](SessionId id) { SessionEnded(id); });
@@ -57,6 +58,16 @@ Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest
     return {};
   };
   co_return co_await driver_.Execute(run, CommitLevel::kLogged, info.deadline);
+}
+
+// A holder of the exclusive lease is never overtaken, since it may have changes that the metaserver does not know.
+Task<Result<TxnId>> Leases::Delay(CallInfo, const pb::DelayRecallRequest& request, pb::DelayRecallResponse&) {
+  const HolderAndInode lease(SessionId(request.caller().session()), InodeId(request.inode()));
+  if (asked_.contains(lease) && table_.Held(lease.first, lease.second) == LeaseMode::kShared) {
+    delayed_.insert(lease);
+    WakeWaiters(lease);
+  }
+  co_return TxnId();
 }
 
 Task<Result<TxnId>> Leases::List(CallInfo, const pb::ListLeasesRequest& request, pb::ListLeasesResponse& response) {

@@ -379,7 +379,7 @@ void Leases::ChangeFirst(View& view, SessionId session, InodeId id) {
 }
 
 Status Leases::Write(View& view, SessionId session, InodeId id, WriteKind kind) {
-  if (kind == WriteKind::kResize) return Resize(view, session, id);
+  if (kind == WriteKind::kResize) return Resize(view, session, id, std::nullopt);
   if (asked_.contains({session, id})) recalling_.at(id).written = true;
   if (view.again() || Alone(session)) return {};
   const LeaseMode held = table_.Held(session, id);
@@ -396,22 +396,44 @@ Status Leases::Write(View& view, SessionId session, InodeId id, WriteKind kind) 
   });
 }
 
-Status Leases::Resize(View& view, SessionId session, InodeId id) {
+Status Leases::Resize(View& view, SessionId session, InodeId id, std::optional<uint64_t> truncates_to) {
   if (view.again() || Alone(session)) return {};
   TRY(WaitIfCrowdIsAsked(view, id));
   std::vector<Wanted> conflicts;
   for (const LeaseHolder& holder : table_.Holders(id)) {
     Wanted one{.session = holder.session, .inode = id, .spares_merge = true};
+    if (truncates_to) one.truncation.emplace(*truncates_to, session);
     if (holder.session != session && !IsSpared(one)) conflicts.push_back(std::move(one));
   }
-  if (!conflicts.empty()) return NeedRecall(view, SessionId(), std::move(conflicts));
-  view.LeaveCaches();  // or the commit would wait for the clients that were spared
-  return {};
+  if (conflicts.empty()) {
+    view.LeaveCaches();  // or the commit would wait for the clients that were spared
+    return {};
+  }
+  if (!truncates_to) return NeedRecall(view, SessionId(), std::move(conflicts));
+  return view.Require([this, id, mine = Truncation(*truncates_to, session), wanted = std::move(conflicts)]() mutable {
+    return RecallForTruncation(id, mine, std::move(wanted));
+  });
+}
+
+Task<Status> Leases::RecallForTruncation(InodeId id, Truncation truncation, std::vector<Wanted> wanted) {
+  const auto entry = truncating_.emplace(HolderAndInode(truncation.second, id), truncation);
+  WakeWaiters(entry->first);
+  Status recalled = co_await Recall(SessionId(), std::move(wanted));
+  truncating_.erase(entry);
+  co_return recalled;
 }
 
 bool Leases::IsSpared(const Wanted& wanted) const {
   const HolderAndInode lease(wanted.session, wanted.inode);
-  return (wanted.spares_write && writing_.contains(lease)) || (wanted.spares_merge && merging_.contains(lease));
+  if ((wanted.spares_write && writing_.contains(lease)) || (wanted.spares_merge && merging_.contains(lease)))
+    return true;
+  if (!wanted.truncation || !delayed_.contains(lease)) return false;
+  const auto theirs = truncating_.find(lease);
+  return theirs != truncating_.end() && theirs->second < *wanted.truncation;
+}
+
+void Leases::WakeWaiters(HolderAndInode lease) {
+  if (const auto asked = asked_.find(lease); asked != asked_.end()) asked->second.WakeAll();
 }
 
 void Leases::Renew(SessionId session, InodeId id) {
@@ -421,9 +443,7 @@ void Leases::Renew(SessionId session, InodeId id) {
 Task<Status> Leases::RecallForWrite(SessionId session, InodeId id, bool merges, std::vector<Wanted> wanted) {
   const auto entry = writing_.emplace(session, id);
   if (merges) merging_.emplace(session, id);
-  // Wake those who wait for this session's lease. Some must stop waiting now that its write waits too
-  // (IsSpared).
-  if (const auto asked = asked_.find({session, id}); asked != asked_.end()) asked->second.WakeAll();
+  WakeWaiters({session, id});
   Status recalled = co_await Recall(SessionId(), std::move(wanted));
   writing_.erase(entry);
   if (merges) merging_.erase(merging_.find({session, id}));
@@ -589,6 +609,7 @@ void Leases::EndAsking(HolderAndInode lease) {
   asked->second.WakeAll();
   asked_.erase(asked);
   overdue_.erase(lease);
+  delayed_.erase(lease);
   if (const auto shared = shared_.find(lease.second);
       shared != shared_.end() && shared->second.changer == lease.first) {
     const SteadyTime now = Now();

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <unordered_map>
 #include <utility>
@@ -24,6 +25,8 @@
 namespace shoal::pb {
 class AcquireLeaseRequest;
 class AcquireLeaseResponse;
+class DelayRecallRequest;
+class DelayRecallResponse;
 class ListLeasesRequest;
 class ListLeasesResponse;
 class OpenSessionRequest;
@@ -43,7 +46,7 @@ enum class WriteKind {
   kAppend,     // adds bytes behind the end; under an append lease, the other clients keep their pages
   kOverwrite,  // may change any byte
   kMerge,      // the empty commit by which a client waits for its turn to write what was stored into a mapping
-  kResize,     // a truncation, fallocate or clone, during which the client blocks its own writes
+  kResize,     // a fallocate or clone, during which the client blocks its own writes
 };
 
 // Grants and recalls leases. A shared lease lets a client cache an inode's attributes, and a file's data or a
@@ -69,7 +72,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
  public:
   Leases(const CoreContext& context, Sessions& sessions, HandIn& hand_in);
   ~Leases() override;
-  // Registers ACQUIRE_LEASE and LIST_LEASES.
+  // Registers ACQUIRE_LEASE, DELAY_RECALL and LIST_LEASES.
   void Register() override;
   void Interrupt() override;
   // Sets a callback for when a client has answered a recall. It receives the lease that the client keeps.
@@ -120,6 +123,10 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // Hence writes wait for a client that resizes, and the resize overtakes the clients that wait for their turn to
   // merge. Those have nothing cached any more, and learn the new size before they write.
   Status Write(View& view, SessionId session, InodeId id, WriteKind kind);
+  // Like Write with kResize, for a truncation to `size`. Two truncations may each hold back the dirty pages that the
+  // other waits for (DELAY_RECALL). The one to the greater size then goes first, and the other client keeps its pages:
+  // its own truncation cuts off whatever the first has removed, so they bring nothing back.
+  Status Truncate(View& view, SessionId session, InodeId id, uint64_t size) { return Resize(view, session, id, size); }
   // Call for a change of attributes that must take effect at once. Invalidates other clients' cached attributes
   // afterwards, without waiting for them.
   void ChangeFirst(View& view, SessionId session, InodeId id);
@@ -167,6 +174,8 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   void Connected(SessionId session, Connection& connection);
 
  private:
+  // A truncation's new size and its session, which breaks ties. The greater one may overtake the lesser.
+  using Truncation = std::pair<uint64_t, SessionId>;
   struct Wanted {
     SessionId session;
     InodeId inode;
@@ -178,6 +187,8 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
     uint64_t keep_below = 0;    // if not 0, the holder may keep its pages below this offset
     bool spares_write = false;  // don't wait for the holder while its own write is waiting for recalls
     bool spares_merge = false;  // the same, but only if that write is a WriteKind::kMerge
+    // The truncation that needs the recall, if any. It does not wait for a holder whose lesser one delays the answer.
+    std::optional<Truncation> truncation{};
   };
   // Blocks new leases on an inode until `until`, which is the maximum time while recalls are running. Only `first`, the
   // session that has waited longest, is exempt.
@@ -203,6 +214,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   };
   Task<Result<TxnId>> Acquire(CallInfo info, const pb::AcquireLeaseRequest& request,
                               pb::AcquireLeaseResponse& response);
+  Task<Result<TxnId>> Delay(CallInfo info, const pb::DelayRecallRequest& request, pb::DelayRecallResponse& response);
   Task<Result<TxnId>> List(CallInfo info, const pb::ListLeasesRequest& request, pb::ListLeasesResponse& response);
   void Changed(const RecordChange& change) override;
   void SessionEnded(SessionId session);
@@ -219,9 +231,12 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   Task<Status> AskUser(InodeId id, FileUse use, FileUsers::User user);
   Status NeedRecall(View& view, SessionId waiting, std::vector<Wanted> wanted);
   Task<Status> Recall(SessionId waiting, std::vector<Wanted> wanted);
-  Status Resize(View& view, SessionId session, InodeId id);
+  Status Resize(View& view, SessionId session, InodeId id, std::optional<uint64_t> truncates_to);
+  Task<Status> RecallForTruncation(InodeId id, Truncation truncation, std::vector<Wanted> wanted);
   Task<Status> RecallForWrite(SessionId session, InodeId id, bool merges, std::vector<Wanted> wanted);
   bool IsSpared(const Wanted& wanted) const;
+  // Wakes those who wait for the recall of this lease, if any, so that they check IsSpared again.
+  void WakeWaiters(HolderAndInode lease);
   Task<void> AwaitHolders(SessionId waiting, std::vector<Wanted> wanted);
   Status WaitIfCrowdIsAsked(View& view, InodeId id);
   Task<Status> AwaitFewAsked(InodeId id);
@@ -258,6 +273,8 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   std::map<SessionId, bool> watched_;
   // Writes that are waiting for other clients' leases to be recalled, and those among them that are merges.
   std::multiset<HolderAndInode> writing_, merging_;
+  std::multimap<HolderAndInode, Truncation> truncating_;  // the truncations that are waiting for such recalls
+  std::set<HolderAndInode> delayed_;                      // the running recalls whose holders have sent DELAY_RECALL
   std::unordered_map<InodeId, Closing> closed_;
   // For each inode, the first session that was refused a lease because others had priority. It goes first after the
   // next recall; otherwise two busy clients could starve it.

@@ -49,6 +49,7 @@ inline NamedInodes InodesOf(const pb::RemoveXattrRequest& r) { return {.inode = 
 inline NamedInodes InodesOf(const pb::GetLockRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::SetLockRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::AcquireLeaseRequest& r) { return {.inode = r.inode()}; }
+inline NamedInodes InodesOf(const pb::DelayRecallRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::GetExtentsRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::FindExtentRequest& r) { return {.inode = r.inode()}; }
 inline NamedInodes InodesOf(const pb::GrantWriteRequest& r) { return {.inode = r.inode()}; }

@@ -176,17 +176,23 @@ class Resizes(unittest.TestCase):
     def test_beside_stores(self) -> None:
         self.race("mapping[2 * round + 1] = ord('B'); mapping.flush()")
 
-    def test_truncations_that_wait_for_each_other_report_what_they_lose(self) -> None:
-        programs = self.map_twice("both")
-        for number, program in enumerate(programs):
-            program.do(f"mapping[{number}] = ord('X')")
-        with self.site.frozen("metaserver"):
+    def test_beside_stores_and_truncations(self) -> None:
+        self.race("mapping[2 * round + 1] = ord('B'); os.ftruncate(fd, 2 * mmap.PAGESIZE + round)")
+
+    def test_truncations_that_wait_for_each_other_lose_nothing_and_bring_nothing_back(self) -> None:
+        for sizes in (10_000, 20_000), (10_000, 10_000), (100, 20_000), (200, 100), (100, 100):
+            name = f"both-{sizes[0]}-{sizes[1]}"
+            programs = self.map_twice(name)
             for number, program in enumerate(programs):
-                program.begin(f"os.ftruncate(fd, {3 + number} * mmap.PAGESIZE)")
-                program.await_blocked()
-        self.assertEqual([program.answer() for program in programs], ["ok", "ok"])
-        synced = [program.run("mapping.flush()") == "ok" for program in programs]
-        self.assertEqual([byte == ord("X") for byte in self.site.read(f"shoal:/{HOMES[ANN]}/both")[:2]], synced)
+                program.do(f"mapping[{number}] = ord('X')")
+            with self.site.frozen("metaserver"):
+                for size, program in zip(sizes, programs, strict=True):
+                    program.begin(f"os.ftruncate(fd, {size})")
+                    program.await_blocked()
+            self.assertEqual([program.answer() for program in programs], ["ok", "ok"], sizes)
+            self.assertEqual([program.run("mapping.flush()") for program in programs], ["ok", "ok"], sizes)
+            kept = (b"XX" + b"." * (2 * mmap.PAGESIZE - 2))[: min(sizes)]
+            self.assertIn(self.site.read(f"shoal:/{HOMES[ANN]}/{name}"), [kept.ljust(size, b"\0") for size in sizes])
 
 
 class ManyPages(unittest.TestCase):
