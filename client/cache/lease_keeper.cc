@@ -372,6 +372,7 @@ void LeaseKeeper::LoseAll(bool certain) {
     // counters show that no other client has changed the file.
     const bool cached = caches_ && (held.contains(inode) || core_.WritesBack(inode));
     state->lease.Lose(state->attr, !state->IsClean(), cached);
+    if (certain && state->exec_handles > 0) state->lease.DoubtProgram(state->attr);
   }
   if (!caches_) return;
   std::vector<PendingInvalidations::One> lost;

@@ -85,6 +85,7 @@ Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t lengt
   for (;;) {
     CO_TRY(impl_->core.CheckLocks(handle));
     CO_TRY(co_await impl_->leases.Acquire(state, LeaseMode::kShared));
+    CO_TRY(state->lease.CheckProgram(state->attr));
     const uint64_t since = leases.Now(), epoch = state->lease.epoch();
     Result<Payload> result = co_await ReadUnderLease(handle, offset, length);
     CO_TRY(state->lock_users.Check(handle.number()));
@@ -152,6 +153,7 @@ Task<Status> Engine::Flush(Handle& handle) {
 Task<Status> Engine::Release(HandlePtr handle, bool heard) {
   StatePtr state = handle->state_;
   state->exec_handles -= handle->executes();
+  if (state->exec_handles == 0) state->lease.EndProgram();
   state->closing_handles += handle->writes();
   if (handle->writes() && !state->IsClean()) {
     if (heard) {

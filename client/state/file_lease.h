@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -22,9 +23,10 @@ namespace shoal::client {
 //   counter of all changes is compared, and the client must allow for its own.
 // - Data written under a file lock that is lost must never be stored. To discard it, the client sends the write with an
 //   expected change counter that no file has, so that the metaserver refuses it.
+// - A running program may be overwritten while the client has no session. It must not get pages of the new file.
 // - Writes that wait for the exclusive lease are registered here.
 //
-// Owned by the file's InodeState, and used only on the engine's event loop. Errors: kStale, kIo (CheckMappedWrite).
+// Owned by the file's InodeState, and used only on the engine's event loop. Errors: kStale, kIo.
 class FileLease {
  public:
   using Range = std::pair<uint64_t, uint64_t>;  // offset, length
@@ -102,6 +104,15 @@ class FileLease {
   // Makes CheckMappedWrite refuse mmap pages that date from a lost lease, until the kernel's cache is invalidated.
   void DiscardPages() { pages_void_ = pages_change_ != 0; }
 
+  // ---- a running program ----
+  // Records that the metaserver may have let other clients write the file, of which `file` is the last known state.
+  void DoubtProgram(const Attr& file) { program_ = program_.value_or(VersionOf(file)); }
+  // Call before a read, with attributes under a new lease. Fails if the file was written since DoubtProgram. That
+  // stops all readers here, because the program would get the pages that they put into the kernel's cache.
+  Status CheckProgram(const Attr& file);
+  // Call when nobody here executes the file any more.
+  void EndProgram() { program_.reset(); }
+
   // ---- requests for the exclusive lease ----
   // Registers the byte range of a write that is blocked, for example waiting for the lease. The kernel may have locked
   // the range's pages for that write, so a lease recall must not wait for them.
@@ -117,6 +128,10 @@ class FileLease {
   void ForgetRefusal() { mapping_refused_ = {}; }
 
  private:
+  // The size and modification time. The change counter would also count a new name or mode, and a program that is
+  // replaced by rename(2) must keep running.
+  using Version = std::pair<uint64_t, int64_t>;
+  static Version VersionOf(const Attr& file) { return {file.size, file.mtime_ns}; }
   void UnguardSuccessor();
 
   Pages pages_ = Pages::kWritten;
@@ -136,6 +151,7 @@ class FileLease {
   uint64_t expected_foreign_ = 0, pages_foreign_ = 0;
   Journaled<bool> pages_void_;
   Journaled<int> discards_;
+  std::optional<Version> program_;
   std::vector<Range> waiting_;
   bool mapping_request_ = false;
   Status mapping_refused_;

@@ -102,3 +102,21 @@ class RunningPrograms(unittest.TestCase):
         self.assert_busy()
         self.site.kill_mount(self.b)
         self.writer.do(WRITES[0])
+
+    def test_it_gets_no_page_of_a_file_that_was_written_while_its_mount_had_no_session(self) -> None:
+        reader = self.site.program(home(self.b))
+        for change, status in (
+            ("with open('program', 'ab') as file: file.write(b'new')", -signal.SIGBUS),
+            ("os.chmod('program', 0o700); os.link('program', 'link'); os.rename('link', 'other')", 0),
+        ):
+            job, session = self.start(), self.site.session_of(self.b)
+            with self.site.frozen(self.b.name):
+                self.site.run("evict", session)
+                self.writer.do(change)
+            # A lock waits until the kernel has dropped all that it has cached in the old session.
+            reader.await_answer("with open('lock', 'w') as lock: flock(lock)", "ok")
+            if job.poll() is None and status:
+                self.assertEqual(reader.run("with open('program', 'rb') as file: file.read()"), "EIO")
+            job.communicate()
+            self.assertEqual(job.returncode, status)
+            self.assert_runs()
