@@ -1,6 +1,6 @@
 // The record formats of the journal: shared memory from which a new process takes over a mount after a crash or an
 // upgrade. Other versions of the program read it, so any change that they would misread, here or in arena.cc, needs a
-// new kJournalVersion and code that reads the previous version. All fields are 64-bit words, changed with StoreWord.
+// new kJournalVersion and a new wire version (CONTRIBUTING.md). All fields are 64-bit words, changed with StoreWord.
 #pragma once
 
 #include <cstdint>
@@ -75,7 +75,7 @@ struct PrefixRecord {
 // differs from JournalHead::lease_epoch, the lease has been lost.
 struct LeaseRecord {
   static constexpr RecordKind kKind = RecordKind::kLease;
-  // Flag in `mode` for an append lease; older versions read only the lowest byte of `mode`.
+  // Flag in `mode` for an append lease. The lowest byte is the LeaseMode.
   static constexpr uint64_t kForAppends = 1 << 8;
   uint64_t inode = 0, mode = 0, directory = 0, epoch = 0;
 };
@@ -96,7 +96,7 @@ struct FileRecord {
 struct HandleRecord {
   static constexpr RecordKind kKind = RecordKind::kHandle;
   // If the handle must fail when its process loses a lock on another file (see LockUsers), the upper half of `flags`
-  // holds that process's id plus one. Older versions read only the lower half.
+  // holds that process's id plus one.
   static constexpr int kCompanionShift = 32;
   // The bits of `lost`, which is 0 while the handle is usable. With kExclusive, the upper half holds the process that
   // took the lost lock (LockUsers::LostExclusive).

@@ -21,9 +21,7 @@ class Shoal(Peer):
     def __init__(self, build: Build, folder: Path, stack: ExitStack, linked: bool = False) -> None:
         super().__init__(str(Path(build.shoal).parent), folder, stack, linked)
         self.name, self.build, self.key = build.name, build, folder / "cluster.key"
-        # Mount with cache_root_acl, as the installation guide does, unless this is an older release that refuses it.
-        has_option = "cache_root_acl" in call(build.shoal, "mount", "--help")
-        self.mount_options = "nosharecache" + (",cache_root_acl" if has_option else "")
+        self.mount_options = "nosharecache,cache_root_acl"  # the second as in the installation guide
         self.metaservers = [f"{ADDRESS}:7600"]
 
     def command(self, *words: object) -> str:

@@ -69,7 +69,7 @@ def is_locked(pid_file: pathlib.Path) -> bool:
 def worker_of(keeper: int) -> int:
     """Returns the pid of the child that serves a mount, given the pid of the mount's supervising process.
 
-    A mount of an older release has no such child, so `keeper` itself is returned.
+    While there is no such child, `keeper` itself is returned.
     """
     found = subprocess.run(["pgrep", "--newest", "--exact", "shoal", "--parent", str(keeper)], stdout=subprocess.PIPE)
     return int(found.stdout or keeper)

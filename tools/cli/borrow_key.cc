@@ -26,9 +26,7 @@ Result<std::string> BorrowKey(const MountedPath& path) {
   }
   const auto lent = std::make_unique<fuse::LentKey>();
   lent->directory = top.get();
-  if (ioctl(readable.get(), fuse::kIoctlLendKey, lent.get()) != 0)
-    return Fail(errno == ENOTTY ? Error{ErrorCode::kNotSupported, "it runs an older version"}
-                                : ErrnoError(errno, mountpoint));
+  if (ioctl(readable.get(), fuse::kIoctlLendKey, lent.get()) != 0) return Fail(ErrnoError(errno, mountpoint));
   if (!lent->key[0]) return Fail(ErrorCode::kAccessDenied, lent->refusal);
   Descriptor file(memfd_create("shoal key", MFD_CLOEXEC));
   if (!file || fchmod(file.get(), 0600) != 0 || write(file.get(), lent->key, strnlen(lent->key, sizeof lent->key)) < 0)
