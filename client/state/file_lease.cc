@@ -80,8 +80,9 @@ Status FileLease::CheckMappedWrite(const Attr& file, bool exclusive) {
 Status FileLease::CheckProgram(const Attr& file) {
   if (program_ == VersionOf(file)) program_.reset();
   if (!program_) return {};
-  return Fail(ErrorCode::kIo,
-              "another client has overwritten a program that runs here, while this one had no session: end its processes");
+  return Fail(
+      ErrorCode::kIo,
+      "another client has overwritten a program that runs here, while this one had no session: end its processes");
 }
 
 void FileLease::RemoveWaiting(const Range& write) { waiting_.erase(std::ranges::find(waiting_, write)); }

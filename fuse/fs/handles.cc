@@ -224,6 +224,7 @@ Status MountFs::Inherit(client::Inheritance& inheritance) {
   nodes_.Inherit(!inheritance.planned);
   caches_.Inherit();
   removed_.Inherit();
+  rename_sources_.Inherit();
   TRY(InheritHandles(inheritance));
   std::vector<FileHandle*> released;
   for (auto& [number, file] : files_) {

@@ -107,6 +107,8 @@ bool KernelCaches::Moved(InodeId from, const std::string& name, InodeId to, cons
 }
 
 Task<void> KernelCaches::ExpireNames(InodeId directory) {
+  // Without a lease, other clients have not waited for the expiry, and may have moved these names already.
+  if (IsOutdated(directory)) fs_.rename_sources().Unexpired(directory, cached_.NamesIn(directory));
   while (!expiring_.insert(directory).second) co_await notifier_.changed().Wait();
   bool timed_out = !expiry_works_;
   while (true) {
@@ -120,7 +122,8 @@ Task<void> KernelCaches::ExpireNames(InodeId directory) {
     const auto left = [&] { return LeftInTicks(cached_.Until(directory)); };
     while (!expiry_works_ && left() > Duration()) co_await WaitFor(1ms + left());
   }
-  if (timed_out) fs_.rename_sources().TimedOut(directory, cached_.Expiring(directory));
+  // Without barriers, every name that another mount changes would get a placeholder.
+  if (timed_out && HasBarriers()) fs_.rename_sources().Unexpired(directory, cached_.NamesIn(directory));
   cached_.Expired(directory);
   expiring_.erase(directory);
   notifier_.changed().WakeAll();

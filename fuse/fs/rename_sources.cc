@@ -23,6 +23,22 @@ constexpr int kLooksAtLinks = 5;
 
 }  // namespace
 
+void RenameSources::Inherit() {
+  for (const Record& record : fs_.ledger().Inherit(RecordKind::kSource)) {
+    const SavedName& saved = record.body<SavedName>();
+    AddUnowned(NewSource(InodeId(saved.directory), record.text<SavedName>(), InodeId(saved.inode)));
+  }
+}
+
+RenameSources::Source RenameSources::NewSource(InodeId directory, const std::string& name, InodeId inode) {
+  Record saved = fs_.ledger().Put(RecordKind::kSource, SavedName{directory.value, inode.value}, name);
+  return {.directory = directory,
+          .name = name,
+          .inode = inode,
+          .serial = ++serial_,
+          .saved = std::make_shared<Record>(std::move(saved))};
+}
+
 RenameSources::Thread& RenameSources::Asks(uint32_t thread, InodeId parent, const std::string& name) {
   Thread& asker = threads_[thread];
   if (!asker.last.Is(parent, name)) asker.before = std::move(asker.last);
@@ -50,7 +66,7 @@ Task<RenameSources::Answer> RenameSources::Found(const client::Cred& cred, Inode
     fs_.caches().DropAttributes(parent);  // so that the second walk begins with a GETATTR
     co_return Answer::kStale;
   }
-  Source found{.directory = parent, .name = name, .inode = attr.inode, .serial = ++serial_};
+  Source found = NewSource(parent, name, attr.inode);
   if (thread == 0) AddUnowned(std::move(found));
   else Asks(thread, parent, name).last = std::move(found);
   co_return Answer::kInode;
@@ -140,10 +156,8 @@ void RenameSources::Locked(InodeId directory) {
   for (const BatchPtr& batch : closed_) batch->overtaken |= batch->directory == directory;
 }
 
-void RenameSources::TimedOut(InodeId directory, const std::vector<std::pair<std::string, InodeId>>& names) {
-  if (!fs_.caches().HasBarriers()) return;  // every name that another mount changes would get a placeholder
-  for (const auto& [name, inode] : names)
-    AddUnowned({.directory = directory, .name = name, .inode = inode, .serial = ++serial_});
+void RenameSources::Unexpired(InodeId directory, const std::vector<std::pair<std::string, InodeId>>& names) {
+  for (const auto& [name, inode] : names) AddUnowned(NewSource(directory, name, inode));
   if (!names.empty()) SendBarrierIfHarmless(OpenBatch(directory));
 }
 

@@ -11,6 +11,7 @@
 #include "common/base/event_loop.h"
 #include "common/rpc/rpc.h"
 #include "fuse/kernel/notifier.h"
+#include "fuse/state/ledger.h"
 
 namespace shoal::fuse {
 
@@ -43,6 +44,9 @@ class RenameSources {
   };
 
   explicit RenameSources(MountFs& fs) : fs_(fs) {}
+  // Takes over the possible sources of the mount's previous worker process, which may have answered only the first
+  // lookup of a rename.
+  void Inherit();
 
   // Decides how to answer `thread`, whose lookup of `name` has found `attr`.
   Task<Answer> Found(const client::Cred& cred, InodeId parent, const std::string& name, const client::Attr& attr,
@@ -66,8 +70,9 @@ class RenameSources {
   void WentOn(uint32_t thread);
   // Records that a request to remove or rename a name, which is not answered yet, holds the lock of `directory`.
   void Locked(InodeId directory);
-  // Records names that have timed out in the kernel's cache, while a rename may have had their directory's lock.
-  void TimedOut(InodeId directory, const std::vector<std::pair<std::string, InodeId>>& names);
+  // Records cached names that other mounts may change although the kernel has not expired them. A rename may have had
+  // their directory's lock all along.
+  void Unexpired(InodeId directory, const std::vector<std::pair<std::string, InodeId>>& names);
   void Stop();
 
  private:
@@ -92,6 +97,7 @@ class RenameSources {
     uint64_t serial = 0;  // orders sources and placeholders
     BatchPtr batch{};     // null for the name of a thread that has not been idle since
     InodeId not_into{};   // a directory whose lock has changed hands since, so that it has no target of this source
+    std::shared_ptr<Record> saved{};  // for the next worker process
 
     bool Is(InodeId parent, const std::string& other) const { return directory == parent && name == other; }
     bool IsOver() const { return !inode || (batch && batch->IsOver()); }
@@ -108,6 +114,7 @@ class RenameSources {
   };
 
   Thread& Asks(uint32_t thread, InodeId parent, const std::string& name);
+  Source NewSource(InodeId directory, const std::string& name, InodeId inode);
   void AddUnowned(Source source);
   const BatchPtr& OpenBatch(InodeId directory);
   std::vector<Source> SourcesOf(InodeId inode, InodeId parent, const std::string& name, uint32_t thread);

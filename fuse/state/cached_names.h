@@ -20,6 +20,12 @@ struct NameTimeouts {
   Duration first, again;
 };
 
+// The body of a name's record in the ledger, which the name follows. `inode` is 0 if the name leads to none, or to an
+// unknown one.
+struct SavedName {
+  uint64_t directory = 0, inode = 0;
+};
+
 // Tracks the names (dentries) that the kernel may have cached. The kernel trusts a name until its timeout, and can be
 // made to revalidate sooner only name by name, so the mount must remember each one. Owner: KernelCaches; runs on the
 // mount's event loop. Reports no errors.
@@ -36,9 +42,9 @@ class CachedNames {
   // in the kernel.
   void Inherit(Time until) {
     for (Record& record : ledger_.Inherit(RecordKind::kName)) {
-      std::string name = record.text<uint64_t>();
-      const InodeId directory(record.body<uint64_t>());
-      size_ += names_[directory].try_emplace(std::move(name), Name{std::move(record)}).second;
+      std::string name = record.text<SavedName>();
+      const InodeId directory(record.body<SavedName>().directory), inode(record.body<SavedName>().inode);
+      size_ += names_[directory].try_emplace(std::move(name), Name{std::move(record), {}, inode}).second;
       Prolong(directory, until);
     }
   }
@@ -114,13 +120,16 @@ class CachedNames {
     names_.erase(it);
     return names;
   }
-  // Returns the names that Take has returned since the last Expired, with their inodes, as far as those are known.
-  std::vector<std::pair<std::string, InodeId>> Expiring(InodeId directory) const {
+  // Returns the directory's names that lead to a known inode, including those that Take has returned since the last
+  // Expired.
+  std::vector<std::pair<std::string, InodeId>> NamesIn(InodeId directory) const {
     std::vector<std::pair<std::string, InodeId>> names;
-    const auto it = expiring_.find(directory);
-    if (it == expiring_.end()) return names;
-    for (const auto& [name, kept] : it->second) {
-      if (kept.inode) names.emplace_back(name, kept.inode);
+    for (const auto* table : {&names_, &expiring_}) {
+      const auto it = table->find(directory);
+      if (it == table->end()) continue;
+      for (const auto& [name, kept] : it->second) {
+        if (kept.inode) names.emplace_back(name, kept.inode);
+      }
     }
     return names;
   }
@@ -146,7 +155,8 @@ class CachedNames {
   };
   Name& Put(InodeId directory, const std::string& name, InodeId inode) {
     const auto [at, is_new] = names_[directory].try_emplace(name);
-    if (is_new) at->second.record = ledger_.Put(RecordKind::kName, directory.value, name);
+    if (is_new) at->second.record = ledger_.Put(RecordKind::kName, SavedName{directory.value, inode.value}, name);
+    else if (at->second.record) at->second.record.body<SavedName>().inode = inode.value;
     size_ += is_new;
     at->second.inode = inode;
     return at->second;

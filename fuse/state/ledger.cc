@@ -20,7 +20,7 @@ namespace {
 constexpr size_t kSegmentBytes = 1 << 20;
 constexpr off_t kFirstTexts = 256, kSecondTexts = kSegmentBytes / 2;
 constexpr uint64_t kLedgerMagic = 0x72656764656c6853;  // "Shledger"
-constexpr uint32_t kLedgerVersion = 3;
+constexpr uint32_t kLedgerVersion = 4;
 constexpr std::array kFactTexts = {&MountFacts::mountpoint, &MountFacts::subdir, &MountFacts::device,
                                    &MountFacts::cluster,    &MountFacts::init,   &MountFacts::flags,
                                    &MountFacts::key};

@@ -35,6 +35,7 @@ enum class RecordKind : uint32_t {
   kRequest = 13,    // a FUSE request that has not been answered yet (see Unanswered)
   kDatabase = 14,   // an open file handle's part in an LMDB or Berkeley DB database (see DatabaseGuard)
   kRegion = 15,     // a file that has the name of a Berkeley DB region (see DatabaseGuard)
+  kSource = 16,     // a name that a rename may have looked up as its source (see RenameSources)
 };
 
 // The settings of a mount that a new worker process needs to take it over. All except `key` are fixed at mount time.
@@ -127,7 +128,7 @@ class Ledger {
     Segment* newest = nullptr;
     std::vector<Record::Slot*> free;
   };
-  static constexpr size_t kKinds = 16, kClasses = 15;
+  static constexpr size_t kKinds = 17, kClasses = 15;
 
   Record PutBytes(RecordKind kind, std::string_view body, std::string_view text, size_t room);
   Record::Slot* Allocate(uint32_t shift);

@@ -1,9 +1,12 @@
 """Of two renames of one name on two mounts, exactly one succeeds, and the other finds the name missing."""
 
+import os
 import pathlib
+import signal
 import unittest
 
 from support.blind_mount import blind_mount
+from support.dev_cluster import worker_of
 from support.environment import SLOWNESS, needs_root
 from support.user_site import UserSite, home
 
@@ -73,6 +76,36 @@ class RacedRenames(unittest.TestCase):
             self.slow.do(f"os.close(os.open('{number}', os.O_PATH))")
             self.fast.do(f"os.rename('{number}', '{number + 1}')")
             self.assertEqual(self.slow.run(call.format(str(number + 1))), answer, call)
+
+
+class InterruptedRenames(unittest.TestCase):
+    """A mount loses its session between the two lookups of a rename, and may lose its worker too."""
+
+    def race(self, crashes: bool, *flags: str) -> None:
+        site = self.enterContext(UserSite())
+        relay, fast = site.relay(), site.program(home(site.new_mount()))
+        fast.do("os.mkdir('todo'); os.mkdir('taken'); os.close(opened('todo/job'))")
+        mount = site.new_mount("--meta", relay.address, *flags)
+        slow, viewer, session = site.program(home(mount)), site.program(home(mount)), site.session_of(mount)
+        slow.do("todo, taken = (os.open(name, os.O_PATH) for name in ('todo', 'taken'))")
+        viewer.do("os.stat('taken'); os.stat('todo/job')")
+        with relay.cut():
+            viewer.do("os.stat('todo/job')")  # if the kernel caches names, the rename then looks up only its target
+            self.assertTrue(slow.blocks("os.rename('job', 'job', src_dir_fd=todo, dst_dir_fd=taken)"))
+            site.run("evict", session)
+            fast.do("os.rename('todo/job', 'taken/job')")
+            if crashes:
+                os.kill(worker_of(site.pid(mount.name)), signal.SIGKILL)
+        self.assertEqual(slow.answer(), "ENOENT")
+
+    def test_a_cached_source(self) -> None:
+        self.race(False)
+
+    def test_a_cached_source_and_a_new_worker(self) -> None:
+        self.race(True)
+
+    def test_a_source_that_the_last_worker_has_found(self) -> None:
+        self.race(True, "-o", "entry_timeout=0,negative_timeout=0")
 
 
 @needs_root
