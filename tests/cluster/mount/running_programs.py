@@ -1,16 +1,27 @@
 """A program is not written on one mount while it runs on another, nor started while it is written (ETXTBSY)."""
 
 import errno
+import os
 import shutil
 import signal
 import subprocess
 import unittest
 
+from support.dev_cluster import state_of
 from support.user_site import UserSite, home
 from support.users import ANN, run_by
+from support.wait import await_that
 
 WRITES = ("os.close(os.open('program', os.O_WRONLY))", "os.open('program', os.O_RDWR | os.O_CREAT | os.O_TRUNC)",
           "os.truncate('program', 0)")
+
+
+def await_input(job: subprocess.Popen[bytes]) -> None:
+    """Waits until `cat` has copied a line, and sleeps again. It then needs none of its pages until more input comes."""
+    assert job.stdin and job.stdout
+    os.write(job.stdin.fileno(), b"\n")
+    assert job.stdout.readline() == b"\n"
+    await_that("the program waits for input", lambda: state_of(job.pid) == "S")
 
 
 class RunningPrograms(unittest.TestCase):
@@ -20,8 +31,9 @@ class RunningPrograms(unittest.TestCase):
         self.site.do(ANN, f"cp {shutil.which('cat')} {home(self.a)}/program")
         self.writer = self.site.program(home(self.a))
 
-    def start(self) -> subprocess.Popen[bytes]:
-        return self.enterContext(subprocess.Popen([home(self.b) / "program"], stdin=subprocess.PIPE, **run_by(ANN)))
+    def start(self, stdout: int | None = None) -> subprocess.Popen[bytes]:
+        command = [home(self.b) / "program"]
+        return self.enterContext(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=stdout, **run_by(ANN)))
 
     def assert_busy(self) -> None:
         for write in WRITES:
@@ -109,14 +121,14 @@ class RunningPrograms(unittest.TestCase):
             ("with open('program', 'ab') as file: file.write(b'new')", -signal.SIGBUS),
             ("os.chmod('program', 0o700); os.link('program', 'link'); os.rename('link', 'other')", 0),
         ):
-            job, session = self.start(), self.site.session_of(self.b)
+            job, session = self.start(subprocess.PIPE), self.site.session_of(self.b)
+            await_input(job)
             with self.site.frozen(self.b.name):
                 self.site.run("evict", session)
                 self.writer.do(change)
             # A lock waits until the kernel has dropped all that it has cached in the old session.
             reader.await_answer("with open('lock', 'w') as lock: flock(lock)", "ok")
-            if job.poll() is None and status:
-                self.assertEqual(reader.run("with open('program', 'rb') as file: file.read()"), "EIO")
+            self.assertEqual(reader.run("with open('program', 'rb') as file: file.read()"), "EIO" if status else "ok")
             job.communicate()
             self.assertEqual(job.returncode, status)
             self.assert_runs()
