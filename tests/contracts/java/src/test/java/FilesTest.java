@@ -4,12 +4,12 @@ import static java.nio.file.StandardOpenOption.CREATE_NEW;
 import static java.nio.file.StandardOpenOption.DELETE_ON_CLOSE;
 import static java.nio.file.StandardOpenOption.READ;
 import static java.nio.file.StandardOpenOption.WRITE;
-import static org.junit.Assert.assertArrayEquals;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertFalse;
-import static org.junit.Assert.assertNotNull;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -42,25 +42,22 @@ import java.util.Map;
 import java.util.Random;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
-import org.junit.Before;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.TemporaryFolder;
-import org.junit.rules.TestName;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestInfo;
+import org.junit.jupiter.api.io.TempDir;
 import shoal.Client;
 import shoal.Location;
 
 /** Tests Shoal's provider for java.nio.file on a real cluster. */
 public class FilesTest {
-    @Rule
-    public final TestName name = new TestName();
-    @Rule
-    public final TemporaryFolder local = new TemporaryFolder();
+    @TempDir
+    Path local;
     private Path home;
 
-    @Before
-    public void makeHome() throws IOException {
-        home = Files.createDirectories(Path.of(URI.create("shoal:/files")).resolve(name.getMethodName()));
+    @BeforeEach
+    public void makeHome(TestInfo test) throws IOException {
+        home = Files.createDirectories(Path.of(URI.create("shoal:/files")).resolve(test.getTestMethod().orElseThrow().getName()));
     }
 
     private static byte[] random(int size) {
@@ -81,7 +78,7 @@ public class FilesTest {
         try (DirectoryStream<Path> found = Files.newDirectoryStream(home, "t*")) {
             assertEquals(home.resolve("two"), found.iterator().next());
         }
-        Path copy = Files.copy(home.resolve("two"), local.getRoot().toPath().resolve("copy"));
+        Path copy = Files.copy(home.resolve("two"), local.resolve("copy"));
         assertEquals("3\n", Files.readString(copy));
         assertEquals(-1, Files.mismatch(copy, home.resolve("two")));
         assertTrue(Files.isDirectory(directory) && Files.isRegularFile(home.resolve("two")) && Files.isWritable(home));
@@ -94,9 +91,9 @@ public class FilesTest {
     @Test
     public void resultsAreThoseOfLocalFiles() throws IOException {
         List<String> there = results(home);
-        List<String> here = results(local.newFolder().toPath());
+        List<String> here = results(Files.createTempDirectory(local, null));
         for (int i = 0; i < here.size(); i++) {
-            assertEquals("step " + i, here.get(i), there.get(i));
+            assertEquals(here.get(i), there.get(i), "step " + i);
         }
     }
 
@@ -260,7 +257,7 @@ public class FilesTest {
         Map<String, Long> lines = Files.readAllLines(file).stream()
                 .collect(java.util.stream.Collectors.groupingBy(line -> line, java.util.stream.Collectors.counting()));
         assertEquals(4, lines.size());
-        lines.forEach((line, count) -> assertEquals(line, 50, (long) count));
+        lines.forEach((line, count) -> assertEquals(50, (long) count, line));
     }
 
     @Test
@@ -297,7 +294,7 @@ public class FilesTest {
             assertTrue(Thread.interrupted());
             holder.getOutputStream().close();
             assertTrue(holder.waitFor(60, TimeUnit.SECONDS));
-            assertTrue("nobody else waits for it", channel.lock().isValid());
+            assertTrue(channel.lock().isValid(), "nobody else waits for it");
             try (Socket nobody = new Socket()) {
                 URI absent = absent(nobody);
                 Thread.currentThread().interrupt();
@@ -353,8 +350,8 @@ public class FilesTest {
         PosixFileAttributes found = Files.readAttributes(file, PosixFileAttributes.class);
         assertEquals(time, found.lastModifiedTime());
         assertEquals("rw-r-----", PosixFilePermissions.toString(found.permissions()));
-        assertEquals(Files.getOwner(local.getRoot().toPath()).getName(), found.owner().getName());
-        Files.setOwner(file, Files.getOwner(local.getRoot().toPath()));
+        assertEquals(Files.getOwner(local).getName(), found.owner().getName());
+        Files.setOwner(file, Files.getOwner(local));
         UserDefinedFileAttributeView mine = Files.getFileAttributeView(file, UserDefinedFileAttributeView.class);
         mine.write("colour", ByteBuffer.wrap(new byte[] {1, 0, -1}));
         assertEquals(List.of("colour"), mine.list());
@@ -441,9 +438,9 @@ public class FilesTest {
         try (Socket nobody = new Socket()) {
             URI absent = absent(nobody);
             error = assertThrows(IOException.class, () -> FileSystems.newFileSystem(absent, Map.of("timeout", "0.1")));
-            assertTrue(error.getMessage(), error.getMessage().contains(absent.getAuthority()));
+            assertTrue(error.getMessage().contains(absent.getAuthority()), error.getMessage());
         }
         error = assertThrows(IOException.class, () -> FileSystems.newFileSystem(URI.create("shoal://x"), Map.of("colour", 1)));
-        assertTrue(error.getMessage(), error.getMessage().contains("colour"));
+        assertTrue(error.getMessage().contains("colour"), error.getMessage());
     }
 }

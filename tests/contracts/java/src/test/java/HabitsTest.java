@@ -5,11 +5,11 @@ import static java.nio.file.StandardOpenOption.CREATE;
 import static java.nio.file.StandardOpenOption.DELETE_ON_CLOSE;
 import static java.nio.file.StandardOpenOption.READ;
 import static java.nio.file.StandardOpenOption.WRITE;
-import static org.junit.Assert.assertArrayEquals;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertFalse;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.io.InputStream;
@@ -32,27 +32,23 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
-import org.junit.Before;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.TestName;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestInfo;
+import org.junit.jupiter.api.Timeout;
 
 /**
  * Tests behaviour of local files that programs rely on, where a difference in Shoal would lose data or cause a hang.
  */
+@Timeout(value = 60, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 public class HabitsTest {
-    @Rule
-    public final TestName name = new TestName();
-    @Rule
-    public final Timeout timeout = Timeout.seconds(60);
     private Path home;
     private Path file;
 
-    @Before
-    public void makeHome() throws IOException {
+    @BeforeEach
+    public void makeHome(TestInfo test) throws IOException {
         Path all = Files.createDirectories(Path.of(URI.create("shoal:/habits")));
-        home = Files.createTempDirectory(all, name.getMethodName());
+        home = Files.createTempDirectory(all, test.getTestMethod().orElseThrow().getName());
         file = Files.writeString(home.resolve("file"), "kept");
     }
 

@@ -20,12 +20,11 @@ import org.apache.hadoop.fs.contract.AbstractContractSetTimesTest;
 import org.apache.hadoop.fs.contract.AbstractContractUnbufferTest;
 import org.apache.hadoop.fs.contract.AbstractContractVectoredReadTest;
 import org.apache.hadoop.fs.contract.AbstractFSContract;
-import org.junit.AssumptionViolatedException;
-import org.junit.experimental.runners.Enclosed;
-import org.junit.runner.RunWith;
+import org.junit.jupiter.api.Disabled;
+import org.junit.jupiter.api.Nested;
+import org.junit.jupiter.api.Test;
 
 /** Runs Hadoop's own contract tests for file systems on Shoal. docs/use/java.md says which are left out. */
-@RunWith(Enclosed.class)
 public class HadoopContractsTest {
     /** Tells Hadoop's tests which features (ContractOptions) Shoal supports. They are mostly those of HDFS. */
     static class Contract extends AbstractFSContract {
@@ -59,53 +58,60 @@ public class HadoopContractsTest {
         }
     }
 
-    public static class Append extends AbstractContractAppendTest {
+    @Nested
+    public class Append extends AbstractContractAppendTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class BulkDelete extends AbstractContractBulkDeleteTest {
+    @Nested
+    public class BulkDelete extends AbstractContractBulkDeleteTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class ContentSummary extends AbstractContractContentSummaryTest {
+    @Nested
+    public class ContentSummary extends AbstractContractContentSummaryTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class CopyFromLocal extends AbstractContractCopyFromLocalTest {
+    @Nested
+    public class CopyFromLocal extends AbstractContractCopyFromLocalTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class Create extends AbstractContractCreateTest {
+    @Nested
+    public class Create extends AbstractContractCreateTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class Delete extends AbstractContractDeleteTest {
+    @Nested
+    public class Delete extends AbstractContractDeleteTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class EnclosingRoot extends AbstractContractGetEnclosingRoot {
+    @Nested
+    public class EnclosingRoot extends AbstractContractGetEnclosingRoot {
+        @Test
+        @Disabled("it asks as a user 'foo', whom no machine has")
         @Override
-        public void testEnclosingRootWrapped() {
-            throw new AssumptionViolatedException("it asks as a user 'foo', whom no machine has");
-        }
+        public void testEnclosingRootWrapped() {}
 
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
@@ -113,63 +119,72 @@ public class HadoopContractsTest {
         }
     }
 
-    public static class GetFileStatus extends AbstractContractGetFileStatusTest {
+    @Nested
+    public class GetFileStatus extends AbstractContractGetFileStatusTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class Mkdir extends AbstractContractMkdirTest {
+    @Nested
+    public class Mkdir extends AbstractContractMkdirTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class Open extends AbstractContractOpenTest {
+    @Nested
+    public class Open extends AbstractContractOpenTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class Rename extends AbstractContractRenameTest {
+    @Nested
+    public class Rename extends AbstractContractRenameTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class RootDirectory extends AbstractContractRootDirectoryTest {
+    @Nested
+    public class RootDirectory extends AbstractContractRootDirectoryTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class Seek extends AbstractContractSeekTest {
+    @Nested
+    public class Seek extends AbstractContractSeekTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class SetTimes extends AbstractContractSetTimesTest {
+    @Nested
+    public class SetTimes extends AbstractContractSetTimesTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class Unbuffer extends AbstractContractUnbufferTest {
+    @Nested
+    public class Unbuffer extends AbstractContractUnbufferTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new Contract(conf);
         }
     }
 
-    public static class VectoredRead extends AbstractContractVectoredReadTest {
+    @Nested
+    public class VectoredRead extends AbstractContractVectoredReadTest {
         public VectoredRead(String buffers) {
             super(buffers);
         }

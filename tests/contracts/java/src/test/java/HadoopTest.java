@@ -1,8 +1,9 @@
-import static org.junit.Assert.assertArrayEquals;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertFalse;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import java.io.IOException;
 import java.net.URI;
@@ -27,7 +28,7 @@ import org.apache.hadoop.fs.permission.FsAction;
 import org.apache.hadoop.fs.permission.FsPermission;
 import org.apache.hadoop.security.AccessControlException;
 import org.apache.hadoop.security.UserGroupInformation;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 import shoal.Client;
 
 /** Tests the parts of Shoal's Hadoop FileSystem that Hadoop's own contract tests do not cover. */
@@ -210,7 +211,7 @@ public class HadoopTest {
     /** New files must belong to the user that Hadoop acts as (doAs), and that user's permissions must apply. */
     @Test
     public void otherUsers() throws Exception {
-        org.junit.Assume.assumeTrue("needs root", UserGroupInformation.getCurrentUser().getShortUserName().equals("root"));
+        assumeTrue(UserGroupInformation.getCurrentUser().getShortUserName().equals("root"), "needs root");
         Path open = new Path(HOME, "open");
         fs.mkdirs(open);
         fs.setPermission(open, new FsPermission((short) 0777));
@@ -231,7 +232,7 @@ public class HadoopTest {
         });
         UserGroupInformation.createRemoteUser("nobody-knows").doAs((java.security.PrivilegedExceptionAction<Void>) () -> {
             IOException error = assertThrows(IOException.class, () -> FileSystem.newInstance(URI.create("shoal:/"), conf));
-            assertTrue(error.getMessage(), error.getMessage().contains("fs.shoal.uid"));
+            assertTrue(error.getMessage().contains("fs.shoal.uid"), error.getMessage());
             return null;
         });
     }
@@ -242,7 +243,7 @@ public class HadoopTest {
             Configuration wrong = new Configuration(conf);
             wrong.set("fs.shoal." + option, "nonsense");
             Exception error = assertThrows(Exception.class, () -> FileSystem.newInstance(URI.create("shoal:/"), wrong));
-            assertTrue(error.getMessage(), error.getMessage().contains(option));
+            assertTrue(error.getMessage().contains(option), error.getMessage());
         }
     }
 }

@@ -1,4 +1,4 @@
-import static org.junit.Assert.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import java.net.URI;
 import java.nio.file.FileSystem;
@@ -7,7 +7,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Function;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** Checks that Shoal's Path objects and glob patterns behave like those of the JDK's default file system. */
 public class PathsTest {
@@ -26,7 +26,7 @@ public class PathsTest {
     }
 
     private static void same(String what, Function<FileSystem, Object> work) {
-        assertEquals(what, result(LOCAL, work), result(SHOAL, work));
+        assertEquals(result(LOCAL, work), result(SHOAL, work), what);
     }
 
     private static String names(Path path) {

@@ -1,7 +1,7 @@
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertFalse;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.ByteArrayOutputStream;
 import java.io.FileNotFoundException;
@@ -24,8 +24,8 @@ import org.apache.hadoop.fs.FsShell;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.PathIOException;
 import org.apache.hadoop.fs.PathIsNotDirectoryException;
-import org.junit.After;
-import org.junit.Test;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
 
 /** Tests quotas and snapshots through `hadoop fs`, Hadoop's FileSystem and FileContext, and java.nio.file.Files. */
 public class QuotasTest {
@@ -42,7 +42,7 @@ public class QuotasTest {
         write("d/a", 1000);
     }
 
-    @After
+    @AfterEach
     public void remove() throws IOException {
         fs.delete(home, true);
     }
@@ -62,7 +62,7 @@ public class QuotasTest {
         ByteArrayOutputStream said = new ByteArrayOutputStream();
         System.setOut(new PrintStream(said));
         try {
-            assertEquals(command, 0, new FsShell(conf).run(command.replace("TOP", top.toString()).split(" ")));
+            assertEquals(0, new FsShell(conf).run(command.replace("TOP", top.toString()).split(" ")), command);
         } finally {
             System.setOut(old);
         }

@@ -1,4 +1,4 @@
-import static org.junit.Assert.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import java.io.IOException;
 import java.net.URI;
@@ -7,9 +7,8 @@ import java.nio.file.LinkOption;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.TemporaryFolder;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 import shoal.Client;
 import shoal.ShoalException;
 
@@ -21,8 +20,8 @@ public class RandomFilesTest {
     // (for "a/."), EINVAL (a directory moved into itself) or ENAMETOOLONG.
     private static final List<Integer> FOUND_FIRST = List.of(16, 22, 36);
 
-    @Rule
-    public final TemporaryFolder local = new TemporaryFolder();
+    @TempDir
+    Path local;
 
     @Test
     public void doesWhatTheDefaultProviderDoes() throws IOException {
@@ -33,7 +32,7 @@ public class RandomFilesTest {
         List<String> failures = new ArrayList<>();
         for (int i = 0; i < sequences && failures.size() < 5; i++) {
             Path all = Files.createDirectories(Path.of(URI.create("shoal:/random")));
-            Path here = Files.createDirectory(local.newFolder().toPath().toRealPath().resolve("home"));
+            Path here = Files.createDirectory(Files.createTempDirectory(local, null).toRealPath().resolve("home"));
             Path there = Files.createDirectory(Files.createTempDirectory(all, "").resolve("home"));
             try (Side model = new Side(here); Side ours = new Side(there)) {
                 compare(seed + i, model, ours, failures);

@@ -1,7 +1,7 @@
 import static org.apache.spark.sql.functions.col;
 import static org.apache.spark.sql.functions.lit;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.FileNotFoundException;
 import java.io.IOException;
@@ -14,7 +14,7 @@ import org.apache.spark.sql.Dataset;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.SaveMode;
 import org.apache.spark.sql.SparkSession;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** Runs a Spark job on a table in Shoal. One chunkserver is killed during a write, and another before a read. */
 public class SparkTest {
@@ -40,7 +40,7 @@ public class SparkTest {
         assertEquals(0, shoal("dev", "start", "--dir", System.getenv("SHOAL_DIR"), "--no-mount"));
         long until = System.nanoTime() + TimeUnit.MINUTES.toNanos(2);
         while (shoal("fsck") != 0) {
-            assertTrue("not everything has its copies", System.nanoTime() < until);
+            assertTrue(System.nanoTime() < until, "not everything has its copies");
             Thread.sleep(200);
         }
     }
@@ -81,7 +81,7 @@ public class SparkTest {
             while (writer.isAlive() && size(spark) < (8 << 20)) {
                 Thread.sleep(20);
             }
-            assertTrue("the table was written before a server could be killed: " + errors, writer.isAlive());
+            assertTrue(writer.isAlive(), "the table was written before a server could be killed: " + errors);
             killServer(1);
             writer.join();
             assertEquals(List.of(), errors);
