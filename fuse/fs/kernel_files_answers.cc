@@ -15,6 +15,8 @@ namespace {
 // a write extends the file at the same time.
 constexpr Duration kSetPermissionsWithin = 1s;
 constexpr int kTriesWithoutPause = 4;
+// How long an attempt that is blocked on a page is awaited. The page's holder may be waiting for the attempts to end.
+constexpr Duration kPageComesFree = 50ms;
 // A file that nobody has open here no longer counts as growing once it has been unchanged for this long.
 constexpr std::chrono::nanoseconds kAtRestAfter = 10s;
 
@@ -130,6 +132,8 @@ Task<void> KernelFiles::SetPermissions(KernelFile& file, client::Attr attr) {
     if (!file.IsSettled(0)) co_await Settle(file, &attr);
     const bool may_help = co_await fs_.sizes().ProbeOnce(file, attr);
     if (!may_help || file.Has(PermissionsOf(attr)) || std::chrono::steady_clock::now() > until) break;
+    if (const Notifications last = {file.in_flight.probe}; last.front())
+      co_await fs_.caches().notifier().Await(last, kPageComesFree);
     if (tries >= kTriesWithoutPause) co_await fs_.loop().Sleep(1ms);
     // Fetch the attributes again before the next attempt, which could otherwise overwrite newer permissions in the
     // kernel with outdated ones.

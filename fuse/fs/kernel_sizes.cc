@@ -200,11 +200,13 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lower
   uint64_t& most = file.size->most;
   // Decide whether the kernel has accepted the new size. If the lookup thread has finished, its statx result shows
   // that. Otherwise the thread is blocked, either in a further LOOKUP (probe->thread is 0), which proves nothing, or on
-  // a page beyond the new end, which it reaches only after it has set the size.
+  // a page. It reaches a page beyond the new end only after it has set the size.
   const bool taken = AreDone(sent) ? probe->seen && probe->seen->size <= most : probe->thread != 0;
   if (!taken) most = std::max(most, probe->most_before);
+  // Only the statx result proves the permissions. If the size rises, Linux 7.3 can block on a page without having set
+  // them (in fuse_change_attributes_i).
   const KernelFile::Permissions told = PermissionsOf(probe->attr);
-  if (taken && file.access.permissions == told && (!AreDone(sent) || probe->seen->permissions == told))
+  if (taken && AreDone(sent) && file.access.permissions == told && probe->seen->permissions == told)
     file.access.certain = true;
   co_return AreDone(sent) || taken;
 }

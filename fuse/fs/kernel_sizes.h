@@ -25,8 +25,8 @@ class MountFs;
 // repeated, within limits, until statx(2) shows that the kernel has accepted them. If no mount point can be reached,
 // the kernel gets the attributes only from ordinary answers.
 //
-// The thread that makes either attempt may block on a locked page, but only after it has set the size. So callers stop
-// waiting for the thread once it is blocked in the kernel (IsBlocked).
+// A store, or a probe that lowers the size, may block on a locked page, but only after it has set the size. So callers
+// stop waiting for the thread once it is blocked in the kernel (IsBlocked).
 //
 // Owned by MountFs, and used on the mount's event loop. The caller must keep the KernelFile alive while it waits. No
 // function returns an error.
