@@ -40,7 +40,8 @@
     <dependency>
       <groupId>org.assertj</groupId>
       <artifactId>assertj-core</artifactId>
-      <version>3.27.7</version>
+      <!-- Hadoop's tests are compiled against this version, and call methods that later ones lack. -->
+      <version>3.12.2</version>
       <scope>test</scope>
     </dependency>
     <dependency>
