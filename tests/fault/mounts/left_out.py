@@ -1,6 +1,7 @@
 """What the checker of mounts leaves out, because the kernel hides a fact from the mount and no error is possible.
 
 Each function says whether its case applies to an actor. docs/reference/posix.md tells users of the same cases.
+One more case applies to all: sendfile stops at the kernel's size without a request, so meetings.py calls fstat first.
 """
 
 import pathlib
