@@ -85,6 +85,11 @@ Task<Result<bool>> WriteZeros(EngineImpl& engine, const Handle& handle, uint64_t
     if (stop - at < kChunkSize) {
       Result<LocationPtr> found = co_await engine.locator.Find(state, index);
       if (!found) co_return Fail(std::move(found).error());
+      // The lease may have gone during that wait. Another client could then cache the old bytes, and write them back
+      // from a mapping. A recall that is still running flushes the zeros first.
+      if (!engine.core.WritesBack(state->inode)) {
+        CO_TRY(co_await engine.leases.Acquire(state, LeaseMode::kExclusive));
+      }
       CO_TRY(engine.core.CheckLocks(handle));
       if ((*found)->chunk && (*found)->written) {
         state->uncommitted.AddEditor(handle.cred().uid);

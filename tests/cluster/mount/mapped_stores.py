@@ -179,6 +179,18 @@ class Resizes(unittest.TestCase):
     def test_beside_stores_and_truncations(self) -> None:
         self.race("mapping[2 * round + 1] = ord('B'); os.ftruncate(fd, 2 * mmap.PAGESIZE + round)")
 
+    def test_a_mapping_fills_no_hole_that_another_mount_punches(self) -> None:
+        a, b = self.map_twice("punched")
+        holes = 1000 // SLOWNESS**3
+        b.do("over = threading.Event()")
+        b.do("def store(): mapping[0] ^= 1; mapping.flush()")
+        b.do("def work(): [store() for _ in iter(over.is_set, True)]")
+        b.do("thread = threading.Thread(target=work); thread.start()")
+        a.do("def punch(at): assert libc.fallocate64(fd, 3, ctypes.c_int64(at), ctypes.c_int64(1)) == 0")
+        a.do(f"for at in range({holes}): punch(at + 1)")
+        b.do("over.set(); thread.join(); mapping.flush()")
+        self.assertEqual(self.site.read(f"shoal:/{HOMES[ANN]}/punched")[1 : holes + 1].count(b"."), 0)
+
     def test_truncations_that_wait_for_each_other_lose_nothing_and_bring_nothing_back(self) -> None:
         for sizes in (10_000, 20_000), (10_000, 10_000), (100, 20_000), (200, 100), (100, 100):
             name = f"both-{sizes[0]}-{sizes[1]}"
