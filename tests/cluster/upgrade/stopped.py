@@ -114,7 +114,8 @@ class Room:
 
     def run_old_programs(self) -> None:
         chunkserver = "shoal-chunkserver --data data --name old --listen 127.0.0.1:7690 --http 127.0.0.1:7691"
-        for command in "shoal status", "shoal mount at":
+        # The first release's mount retries until its timeout, and prints the refusal only then.
+        for command in "shoal status", "shoal mount at -o timeout=3":
             said = self.server.run(f"cd old; mkdir -p at; ! ./{command}", 120)
             assert "wire version" in said, said
             print(f"{command}: {said}")
