@@ -7,7 +7,7 @@
 
 namespace shoal::client {
 
-inline constexpr uint64_t kJournalVersion = 1;
+inline constexpr uint64_t kJournalVersion = 2;
 
 // Returns the first number for the requests, writes and handles of a generation (one process that serves the mount).
 // Each generation has its own range, so it never reuses a number of an earlier process.
@@ -84,9 +84,9 @@ struct LeaseRecord {
 struct FileRecord {
   static constexpr RecordKind kKind = RecordKind::kFile;
   uint64_t inode = 0, change = 0, size = 0, mode = 0, uid = 0, gid = 0;  // `uid` and `gid` are from InodeState::cred
-  uint64_t unverified = 0, unlocked_early = 0;
+  uint64_t attr_mtime_ns = 0, unverified = 0, unlocked_early = 0;
   // Saved fields of the file's FileLease.
-  uint64_t expected_change = 0, pages_change = 0, pages_void = 0, discards = 0;
+  uint64_t expected_change = 0, pages_change = 0, pages_void = 0, discards = 0, program = 0;
   // Saved fields of Uncommitted, which tracks the writes that are not yet reported to the metaserver.
   uint64_t applied_end = 0, mtime_ns = 0, kill_set_ids = 0, killer_uid = 0, killer_gid = 0;
   uint64_t errors = 0, unheard = 0, error_code = 0;  // Saved fields of the file's WriteErrors.

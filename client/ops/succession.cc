@@ -87,6 +87,7 @@ void Succession::LoadFile(JournalEntry entry) {
                  .mode = static_cast<uint32_t>(record.mode),
                  .nlink = 1,
                  .size = record.size,
+                 .mtime_ns = static_cast<int64_t>(record.attr_mtime_ns),
                  .change = record.change};
   state->attr_in_doubt = true;
   state->cred.uid = static_cast<uint32_t>(record.uid);

@@ -3,14 +3,23 @@
 #include <algorithm>
 
 #include "client/session/lock_users.h"
+#include "common/base/checksum.h"
 
 namespace shoal::client {
+namespace {
+
+// Returns a hash, never 0, of the size and modification time. The change counter would also count a new name or mode,
+// and a program that is replaced by rename(2) must keep running.
+uint64_t ProgramVersionOf(const Attr& file) { return Checksum(&file.mtime_ns, sizeof file.mtime_ns, file.size) | 1; }
+
+}  // namespace
 
 void FileLease::Attach(FileRecord& record) {
   expected_change_.Attach(record.expected_change);
   pages_change_.Attach(record.pages_change);
   pages_void_.Attach(record.pages_void);
   discards_.Attach(record.discards);
+  program_.Attach(record.program);
 }
 
 void FileLease::EndRecall() {
@@ -77,9 +86,13 @@ Status FileLease::CheckMappedWrite(const Attr& file, bool exclusive) {
   return {};
 }
 
+void FileLease::DoubtProgram(const Attr& file) {
+  if (program_ == 0) program_ = ProgramVersionOf(file);
+}
+
 Status FileLease::CheckProgram(const Attr& file) {
-  if (program_ == VersionOf(file)) program_.reset();
-  if (!program_) return {};
+  if (program_ != 0 && program_ == ProgramVersionOf(file)) program_ = 0;
+  if (program_ == 0) return {};
   return Fail(
       ErrorCode::kIo,
       "another client has overwritten a program that runs here, while this one had no session: end its processes");

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <utility>
 #include <vector>
 
@@ -106,12 +105,12 @@ class FileLease {
 
   // ---- a running program ----
   // Records that the metaserver may have let other clients write the file, of which `file` is the last known state.
-  void DoubtProgram(const Attr& file) { program_ = program_.value_or(VersionOf(file)); }
+  void DoubtProgram(const Attr& file);
   // Call before a read, with attributes under a new lease. Fails if the file was written since DoubtProgram. That
   // stops all readers here, because the program would get the pages that they put into the kernel's cache.
   Status CheckProgram(const Attr& file);
   // Call when nobody here executes the file any more.
-  void EndProgram() { program_.reset(); }
+  void EndProgram() { program_ = 0; }
 
   // ---- requests for the exclusive lease ----
   // Registers the byte range of a write that is blocked, for example waiting for the lease. The kernel may have locked
@@ -128,10 +127,6 @@ class FileLease {
   void ForgetRefusal() { mapping_refused_ = {}; }
 
  private:
-  // The size and modification time. The change counter would also count a new name or mode, and a program that is
-  // replaced by rename(2) must keep running.
-  using Version = std::pair<uint64_t, int64_t>;
-  static Version VersionOf(const Attr& file) { return {file.size, file.mtime_ns}; }
   void UnguardSuccessor();
 
   Pages pages_ = Pages::kWritten;
@@ -151,7 +146,7 @@ class FileLease {
   uint64_t expected_foreign_ = 0, pages_foreign_ = 0;
   Journaled<bool> pages_void_;
   Journaled<int> discards_;
-  std::optional<Version> program_;
+  Journaled<uint64_t> program_;  // a hash of the version that runs here, while that is in doubt; otherwise 0
   std::vector<Range> waiting_;
   bool mapping_request_ = false;
   Status mapping_refused_;

@@ -106,7 +106,8 @@ struct InodeState {
     unlocked_early.Attach(file.unlocked_early);
   }
   QuotaCredit::Target credit_target() const { return {inode, attr.uid, attr.gid}; }
-  // Copies the user, mode, size and change counter to the crash journal. Call it after changing `attr` or `cred`.
+  // Copies the user, mode, size, mtime and change counter to the crash journal. Call it after changing `attr` or
+  // `cred`.
   void Record() const {
     if (!record) return;
     FileRecord& file = record.As<FileRecord>();
@@ -114,6 +115,7 @@ struct InodeState {
     StoreWord(file.gid, cred.gid);
     StoreWord(file.mode, attr.mode);
     StoreWord(file.size, attr.size);
+    StoreWord(file.attr_mtime_ns, static_cast<uint64_t>(attr.mtime_ns));
     StoreWord(file.change, attr.change);
   }
 

@@ -244,7 +244,8 @@ class Cluster:
             yield
         finally:
             if pid:
-                os.kill(pid, signal.SIGCONT)
+                with contextlib.suppress(ProcessLookupError):  # the block may have killed it
+                    os.kill(pid, signal.SIGCONT)
 
     def log(self, server: str) -> str:
         return (self.folder / f"log/{server}.log").read_text(errors="replace")

@@ -7,7 +7,7 @@ import signal
 import subprocess
 import unittest
 
-from support.dev_cluster import state_of
+from support.dev_cluster import state_of, worker_of
 from support.user_site import UserSite, home
 from support.users import ANN, run_by
 from support.wait import await_that
@@ -115,20 +115,32 @@ class RunningPrograms(unittest.TestCase):
         self.site.kill_mount(self.b)
         self.writer.do(WRITES[0])
 
-    def test_it_gets_no_page_of_a_file_that_was_written_while_its_mount_had_no_session(self) -> None:
+    def end_after_eviction(self, change: str, crashes: bool = False, upgrades: bool = False) -> int:
+        """Returns the status of a program whose mount had no session while the other mount made `change`."""
         reader = self.site.program(home(self.b))
-        for change, status in (
-            ("with open('program', 'ab') as file: file.write(b'new')", -signal.SIGBUS),
-            ("os.chmod('program', 0o700); os.link('program', 'link'); os.rename('link', 'other')", 0),
-        ):
-            job, session = self.start(subprocess.PIPE), self.site.session_of(self.b)
-            await_input(job)
-            with self.site.frozen(self.b.name):
-                self.site.run("evict", session)
-                self.writer.do(change)
-            # A lock waits until the kernel has dropped all that it has cached in the old session.
-            reader.await_answer("with open('lock', 'w') as lock: flock(lock)", "ok")
-            self.assertEqual(reader.run("with open('program', 'rb') as file: file.read()"), "EIO" if status else "ok")
-            job.communicate()
-            self.assertEqual(job.returncode, status)
-            self.assert_runs()
+        job, session = self.start(subprocess.PIPE), self.site.session_of(self.b)
+        await_input(job)
+        with self.site.frozen(self.b.name):
+            self.site.run("evict", session)
+            self.writer.do(change)
+            if crashes:
+                os.kill(worker_of(self.site.pid(self.b.name)), signal.SIGKILL)
+        # A lock waits until the kernel has dropped all that it has cached in the old session.
+        reader.await_answer("with open('lock', 'w') as lock: flock(lock)", "ok")
+        if upgrades:
+            self.site.run("mount", "--upgrade", self.b)
+        read = reader.run("with open('program', 'rb') as file: file.read()")
+        job.communicate()
+        self.assertEqual(read, "EIO" if job.returncode else "ok")
+        self.assert_runs()
+        return job.returncode
+
+    def test_it_gets_no_page_of_a_file_that_was_written_while_its_mount_had_no_session(self) -> None:
+        for upgrades in False, True:
+            change = "with open('program', 'ab') as file: file.write(b'new')"
+            self.assertEqual(self.end_after_eviction(change, upgrades=upgrades), -signal.SIGBUS)
+
+    def test_it_goes_on_if_it_was_not_written_in_that_time(self) -> None:
+        change = "os.chmod('program', 0o700); os.link('program', 'link'); os.rename('link', 'other')"
+        self.assertEqual(self.end_after_eviction(change), 0)
+        self.assertEqual(self.end_after_eviction("pass", crashes=True), 0)

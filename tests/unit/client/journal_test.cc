@@ -100,7 +100,7 @@ TEST_F(JournalFile, ChangesItsVersionWithItsRecords) {
       kJournalVersion,      sizeof(JournalHead), sizeof(SessionRecord),  sizeof(EarlyRecord),  sizeof(KeptRecord),
       sizeof(PrefixRecord), sizeof(LeaseRecord), sizeof(FileRecord),     sizeof(HandleRecord), sizeof(LockRecord),
       sizeof(SentRecord),   sizeof(WriteRecord), sizeof(UnstableRecord), sizeof(UnheardRecord)};
-  EXPECT_EQ(layout, (std::vector<size_t>{1, 64, 48, 8, 24, 32, 32, 160, 48, 56, 64, 32, 32, 16}));
+  EXPECT_EQ(layout, (std::vector<size_t>{2, 64, 48, 8, 24, 32, 32, 176, 48, 56, 64, 32, 32, 16}));
 }
 
 }  // namespace
