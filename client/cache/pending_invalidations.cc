@@ -32,6 +32,7 @@ void PendingInvalidations::Add(std::vector<One> some) {
     }
     (entry.one.directory ? directories : entry.pin.state() ? open : queue_).push_back(inode);
   }
+  new_directories_.insert(new_directories_.end(), directories.begin(), directories.end());
   queue_.insert(queue_.end(), directories.begin(), directories.end());
   queue_.insert(queue_.end(), open.begin(), open.end());
   progressed_ = Core::Now();
@@ -74,6 +75,7 @@ Task<void> PendingInvalidations::Work() {
     co_await DropOne(inode);
   }
   if (queue_.empty()) queue_.shrink_to_fit();
+  if (entries_.empty()) new_directories_ = std::vector<InodeId>();
   --workers_;
   dropped_.WakeAll();
 }

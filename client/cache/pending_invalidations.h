@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "client/state/pin.h"
@@ -47,6 +48,8 @@ class PendingInvalidations {
   Task<void> Drop(InodeId inode);
   // Waits until all listed inodes are invalidated, or until none has been finished for 3 seconds.
   Task<void> AwaitAll();
+  // Returns the directories that were listed since the last call. Some may have been invalidated by now.
+  std::vector<InodeId> TakeNewDirectories() { return std::exchange(new_directories_, {}); }
   bool empty() const { return entries_.empty(); }
 
  private:
@@ -63,6 +66,7 @@ class PendingInvalidations {
   Caches& caches_;
   std::unordered_map<InodeId, Entry> entries_;
   std::vector<InodeId> queue_;  // inodes to invalidate, taken from the back; some may be done already
+  std::vector<InodeId> new_directories_;
   size_t workers_ = 0;
   SteadyTime progressed_{};
   WaitList dropped_;

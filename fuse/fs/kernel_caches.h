@@ -91,6 +91,8 @@ class KernelCaches : public client::Caches {
   // DropOutdated before an answer after which a program expects to read current data.
   bool IsOutdated(InodeId file) const;
   Task<void> DropOutdated(InodeId file);
+  // Tells RenameSources of the cached names in directories whose leases are lost, ahead of their invalidation.
+  void ReportOutdatedNames();
   // Waits until the kernel's caches from under all lost leases are invalidated, or if that stalls, at least those of
   // `file`. Call it before granting a lock on `file`, since a lock may guard any other file or name too.
   Task<void> DropAllOutdated(InodeId file);

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <ctime>
 
+#include "client/cache/pending_invalidations.h"
 #include "common/base/log.h"
 #include "fuse/fs/convert.h"
 #include "fuse/fs/kernel_caches.h"
@@ -106,8 +107,14 @@ bool KernelCaches::Moved(InodeId from, const std::string& name, InodeId to, cons
   return change.moved;
 }
 
+// Without a lease, other clients have not waited for the expiry, and may have moved these names already.
+void KernelCaches::ReportOutdatedNames() {
+  for (const InodeId directory : invalidations_->TakeNewDirectories()) {
+    if (IsOutdated(directory)) fs_.rename_sources().Unexpired(directory, cached_.NamesIn(directory));
+  }
+}
+
 Task<void> KernelCaches::ExpireNames(InodeId directory) {
-  // Without a lease, other clients have not waited for the expiry, and may have moved these names already.
   if (IsOutdated(directory)) fs_.rename_sources().Unexpired(directory, cached_.NamesIn(directory));
   while (!expiring_.insert(directory).second) co_await notifier_.changed().Wait();
   bool timed_out = !expiry_works_;

@@ -56,6 +56,7 @@ Task<RenameSources::Answer> RenameSources::Found(const client::Cred& cred, Inode
                                                  const client::Attr& attr, uint32_t thread) {
   if (name == "..") co_return Answer::kInode;
   if (thread != 0) Asks(thread, parent, name);
+  fs_.caches().ReportOutdatedNames();
   const std::vector<Source> sources = SourcesOf(attr.inode, parent, name, thread);
   for (const Source& source : sources) {
     if (!co_await HasMoved(cred, source, parent, name, attr)) continue;
@@ -152,8 +153,8 @@ void RenameSources::Locked(InodeId directory) {
       if (source->directory == directory) *source = {};
     }
   }
-  if (auto open = open_.extract(directory)) closed_.push_back(std::move(open.mapped()));
-  for (const BatchPtr& batch : closed_) batch->overtaken |= batch->directory == directory;
+  if (auto open = open_.extract(directory)) closed_.insert(std::move(open));
+  for (const BatchPtr& batch : ClosedIn(directory)) batch->overtaken = true;
 }
 
 void RenameSources::Unexpired(InodeId directory, const std::vector<std::pair<std::string, InodeId>>& names) {
@@ -182,14 +183,13 @@ void RenameSources::SendBarrier(BatchPtr batch) {
   if (fs_.caches().HasBarriers()) batch->barrier = fs_.caches().notifier().Barrier(fs_.NodesOf(batch->directory));
   batch->sent = std::chrono::steady_clock::now();
   open_.erase(batch->directory);
-  closed_.push_back(std::move(batch));
+  closed_.emplace(batch->directory, batch);
 }
 
 // A barrier that waits behind a slow request makes all later lookups in the directory wait too, and takes a thread.
 void RenameSources::SendBarrierIfHarmless(BatchPtr batch) {
   if (lockers_.contains(batch->directory) && batch->inodes.size() < kLargestBatch) return;
-  const auto waits = [&](const BatchPtr& one) { return one->directory == batch->directory && !one->IsOver(); };
-  if (std::ranges::none_of(closed_, waits)) SendBarrier(std::move(batch));
+  if (std::ranges::all_of(ClosedIn(batch->directory), &Batch::IsOver)) SendBarrier(std::move(batch));
 }
 
 void RenameSources::SweepSoon() {
@@ -199,8 +199,8 @@ void RenameSources::SweepSoon() {
 // Clears the names that no request has cleared, so that a file that moves later on needs no placeholder.
 void RenameSources::Sweep() {
   const SteadyTime long_ago = std::chrono::steady_clock::now() - kRenameTakes;
-  for (const BatchPtr& batch : closed_) {
-    batch->overtaken |= !batch->barrier && batch->sent < long_ago && !lockers_.contains(batch->directory);
+  for (const auto& [directory, batch] : closed_) {
+    batch->overtaken |= !batch->barrier && batch->sent < long_ago && !lockers_.contains(directory);
     if (!batch->IsOver()) continue;
     for (const InodeId inode : batch->inodes) {
       const auto found = unowned_.find(inode);
@@ -209,7 +209,7 @@ void RenameSources::Sweep() {
       if (found->second.empty()) unowned_.erase(found);
     }
   }
-  std::erase_if(closed_, [](const BatchPtr& one) { return one->IsOver(); });
+  std::erase_if(closed_, [](const auto& one) { return one.second->IsOver(); });
   std::erase_if(threads_, [](const auto& one) {
     return one.second.is_idle && one.second.last.IsOver() && one.second.before.IsOver();
   });

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <ranges>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -117,6 +118,10 @@ class RenameSources {
   Source NewSource(InodeId directory, const std::string& name, InodeId inode);
   void AddUnowned(Source source);
   const BatchPtr& OpenBatch(InodeId directory);
+  auto ClosedIn(InodeId directory) const {
+    const auto [begin, end] = closed_.equal_range(directory);
+    return std::ranges::subrange(begin, end) | std::views::values;
+  }
   std::vector<Source> SourcesOf(InodeId inode, InodeId parent, const std::string& name, uint32_t thread);
   Task<bool> HasMoved(const client::Cred& cred, const Source& source, InodeId parent, const std::string& name,
                       client::Attr attr);
@@ -131,7 +136,7 @@ class RenameSources {
   std::unordered_map<uint32_t, Thread> threads_;
   std::unordered_map<InodeId, std::vector<Source>> unowned_;  // names that any thread may hold, by inode
   std::unordered_map<InodeId, BatchPtr> open_;                // batches without a barrier, by directory
-  std::vector<BatchPtr> closed_;
+  std::unordered_multimap<InodeId, BatchPtr> closed_;
   std::unordered_map<InodeId, size_t> lockers_;  // number of unanswered requests, by directory
   std::unordered_map<uint64_t, Placeholder> placeholders_;
   std::unique_ptr<EventLoop::Timer> sweep_;

@@ -81,13 +81,14 @@ class RacedRenames(unittest.TestCase):
 class InterruptedRenames(unittest.TestCase):
     """A mount loses its session between the two lookups of a rename, and may lose its worker too."""
 
-    def race(self, crashes: bool, *flags: str) -> None:
+    def race(self, crashes: bool, *flags: str, open_files: int = 0) -> None:
         site = self.enterContext(UserSite())
         relay, fast = site.relay(), site.program(home(site.new_mount()))
         fast.do("os.mkdir('todo'); os.mkdir('taken'); os.close(opened('todo/job'))")
         mount = site.new_mount("--meta", relay.address, *flags)
         slow, viewer, session = site.program(home(mount)), site.program(home(mount)), site.session_of(mount)
         slow.do("todo, taken = (os.open(name, os.O_PATH) for name in ('todo', 'taken'))")
+        viewer.do(f"kept = [opened(f'file-{{number}}') for number in range({open_files})]")
         viewer.do("os.stat('taken'); os.stat('todo/job')")
         with relay.cut():
             viewer.do("os.stat('todo/job')")  # if the kernel caches names, the rename then looks up only its target
@@ -100,6 +101,9 @@ class InterruptedRenames(unittest.TestCase):
 
     def test_a_cached_source(self) -> None:
         self.race(False)
+
+    def test_a_cached_source_that_is_invalidated_only_after_many_open_files(self) -> None:
+        self.race(False, open_files=900)
 
     def test_a_cached_source_and_a_new_worker(self) -> None:
         self.race(True)
