@@ -63,3 +63,19 @@ def test_limits_by_owner_and_counts_of_snapshots() -> None:
         schedule = site.ask("snapshot", "schedule", "shoal:/shared")
         assert (schedule["every_seconds"], schedule["daily"], schedule["monthly"]) == (86400, 30, 12)
         assert site.read("shoal:/shared/.snapshots/auto-20270105-120324/4001") == b"x" * 3000
+
+
+def test_what_release_0_3_0_has_stored() -> None:
+    with Site(2, capacity="96MiB") as site:
+        unpack(site, "0.3.0.tar.gz")
+        site.start(*site.servers)
+        site.await_sound()
+        home = site.new_mount() / "home"
+        assert home.stat().st_mode & 0o777 == 0o750
+        assert site.read("shoal:/home/link") == site.read("shoal:/home/private/large") == DATA
+        assert site.read("shoal:/home/private/file") == b"second"
+        assert site.read("shoal:/home/private/.snapshots/one/file") == b"first"
+        site.run("undelete", "shoal:/home/private/removed")
+        assert site.read("shoal:/home/private/removed") == b"in the trash"
+        if os.geteuid() == 0:  # only root may enter the directory
+            assert os.getxattr(home / "link", "user.note") == b"kept"
