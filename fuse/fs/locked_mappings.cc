@@ -53,10 +53,23 @@ void NoteReleaser(KernelFile::Locked& locked, uint32_t process) {
   noted.push_back(noted.size() < kMostProcesses ? process : 0);
 }
 
+// Returns why stores were lost since the handle's last check, or kOk if none were.
+ErrorCode TakeLoss(FileHandle& handle) {
+  const LockedMappings::Losses seen = std::exchange(handle.losses_seen, LockedMappings::LossesOf(handle));
+  if (seen.write_backs != handle.losses_seen.write_backs) return handle.kernel->refusal;
+  const Status stored = handle.handle->state()->errors.Since(seen.writes);
+  return stored ? ErrorCode::kOk : stored.error().code;
+}
+
 }  // namespace
 
-uint64_t LockedMappings::LossesOf(const FileHandle& handle) {
-  return handle.kernel->refused_write_backs + handle.handle->state()->errors.count();
+LockedMappings::Losses LockedMappings::LossesOf(const FileHandle& handle) {
+  return {.write_backs = handle.kernel->refused_write_backs, .writes = handle.handle->state()->errors.count()};
+}
+
+void LockedMappings::Refused(KernelFile& file, const Error& why) {
+  ++file.refused_write_backs;
+  file.refusal = why.code;
 }
 
 void LockedMappings::Inherit(KernelFile& file) {
@@ -118,13 +131,18 @@ Task<void> LockedMappings::StoreWriteBacks(FileHandle& handle) {
 Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, const client::Cred& caller, bool exclusive) {
   KernelFile& file = *handle.kernel;
   client::Engine& engine = fs_.engine();
+  // The stores can stay in the kernel if no other client has the file open, and none of them may be lost already.
+  const auto may_stay = [&] {
+    return engine.IsSoleUser(*handle.handle) && !fs_.caches().IsOutdated(file.inode) &&
+           handle.losses_seen == LossesOf(handle);
+  };
   bool mapped = false;
-  if (!engine.IsSoleUser(*handle.handle)) {
+  if (!may_stay()) {
     mapped = co_await MayHaveStores(file, caller.process, exclusive ? Role::kWriter : Role::kReader);
     const bool often = file.MayBeMapped() && ++file.locked.searches % kSearchesForLease == 0;
     if (mapped || often) co_await engine.OwnIfUnshared(*handle.handle);
   }
-  if (engine.IsSoleUser(*handle.handle)) {
+  if (may_stay()) {
     if (file.MayBeMapped()) NoteReleaser(file.locked, caller.process);
     co_return Status();
   }
@@ -140,10 +158,12 @@ Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, const client::Cre
 
   const client::LockUsers& users = handle.handle->state()->lock_users;
   const bool usable = engine.CheckLocks(*handle.handle).has_value();
-  if (usable && std::exchange(handle.losses_seen, LossesOf(handle)) == LossesOf(handle)) co_return Status();
+  const ErrorCode loss = TakeLoss(handle);
+  if (usable && loss == ErrorCode::kOk) co_return Status();
   const uint32_t process = caller.process;
   const bool is_companion = users.IsCompanion(handle.handle->number());
-  if (usable) {
+  // kStale means that another client has changed the file while this mount had no session, and so no lock.
+  if (usable && !(exclusive && loss == ErrorCode::kStale)) {
     handle.owes_error = exclusive && is_companion;
     co_return StoresLost();
   }

@@ -36,8 +36,9 @@ class LockedMappings {
   //
   // Fails with kIo if writes to the mapping were lost; the caller must still release the lock. A database would ignore
   // that error and report its commit as successful. So if the handle is a "companion" (companions.h), such as a
-  // database's index, the thread gets SIGBUS if it has lost an exclusive lock. If it still has the lock, it may be a
-  // mere reader, so only the handle's next lock fails (FileHandle::owes_error).
+  // database's index, the thread gets SIGBUS if it has lost an exclusive lock, even if the mount has since retaken that
+  // lock. If it has had the lock throughout, it may be a mere reader on a full cluster, so only the handle's next lock
+  // fails (FileHandle::owes_error).
   Task<Status> BeforeRelease(FileHandle& handle, const client::Cred& caller, bool exclusive);
   // Waits until the chunkservers have the file's mapped writes, if other clients may need them. Call it before
   // releasing the locks of a closed descriptor or an exiting process. The kernel has then already written the pages
@@ -56,8 +57,16 @@ class LockedMappings {
   Task<Status> AfterLock(FileHandle& handle, uint32_t process, bool first_exclusive);
 
   static std::unexpected<Error> StoresLost();
-  // Returns a counter that rises whenever writes through the file's mappings may have been lost.
-  static uint64_t LossesOf(const FileHandle& handle);
+  // Counts of the ways in which stores into a file's mappings get lost.
+  struct Losses {
+    uint64_t write_backs = 0;  // the engine has refused the pages
+    uint64_t writes = 0;       // the engine has accepted them, and has then failed to store them
+
+    bool operator==(const Losses&) const = default;
+  };
+  static Losses LossesOf(const FileHandle& handle);
+  // Call when the engine has refused pages that the kernel wrote back.
+  static void Refused(KernelFile& file, const Error& why);
   // Call for an open file that was taken over from the mount's previous process. It is unknown which processes have
   // released locks on the file, so this assumes that any may have left mapped writes that are not written back.
   static void Inherit(KernelFile& file);

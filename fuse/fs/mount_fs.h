@@ -78,8 +78,8 @@ struct FileHandle {
   CredPtr last_writer;  // the caller of the last write(2) through this handle, or null
   // An unlock has failed because stores were refused. The handle is a database's, so its next lock fails too.
   bool owes_error = false;
-  bool has_filled = false;   // the kernel has read pages into its cache through this handle
-  uint64_t losses_seen = 0;  // LockedMappings::LossesOf when last checked; a rise means lost mmap writes
+  bool has_filled = false;                   // the kernel has read pages into its cache through this handle
+  LockedMappings::Losses losses_seen;        // LockedMappings::LossesOf when last checked
   std::optional<Companions::Locker> locker;  // the process that last took a lock through this handle, for Companions
 
   InodeId inode() const { return handle->inode(); }

@@ -20,9 +20,10 @@ def insert(name: str, size: int = 3000) -> str:
 
 class TwoMounts(unittest.TestCase):
     capacity = ""
+    session_timeout = "30s"
 
     def setUp(self) -> None:
-        self.site = self.enterContext(UserSite(capacity=self.capacity))
+        self.site = self.enterContext(UserSite(capacity=self.capacity, settings={"session-timeout": self.session_timeout}))
         # Mount with noatime. An update of the access time would recall the other mount's leases, and so make a commit
         # visible before its writer has unlocked the database.
         self.a, self.b = (self.site.new_mount("-o", "noatime") for _ in range(2))
@@ -107,6 +108,38 @@ class WalDatabases(TwoMounts):
         on_a.end()
         on_b.do(insert("b"))
         self.check(on_b, "a b")
+
+
+class RetakenLocks(TwoMounts):
+    """A mount loses its session between a commit and its unlock, and gets the lock back since nobody has asked for it."""
+
+    session_timeout = "3s"
+    change = "os.pwrite(index, b'\\0', 32767); os.fsync(index)"
+
+    def end_of_commit(self, meanwhile: str, then: str = "pass") -> str:
+        on_a, other = self.connect("a"), self.site.program(home(self.b))
+        on_a.begin(f"{STOP_BEFORE_UNLOCK}; {insert('a')}")
+        await_that("the writer stops", lambda: state_of(on_a.process.pid) == "T")
+        with self.site.frozen(self.a.name):
+            other.do(f"index = opened('db-shm'); {meanwhile}")  # waits until the session has ended
+        self.site.program(home(self.a)).do(then)
+        on_a.process.send_signal(signal.SIGCONT)
+        return on_a.answer()
+
+    def test_the_commit_does_not_return_if_its_stores_are_discarded(self) -> None:
+        on_b = self.connect("b")
+        self.assertEqual(self.end_of_commit(self.change), "")
+        self.check(on_b, "")
+
+    def test_nor_if_the_mount_knows_by_then_that_nobody_else_uses_the_database(self) -> None:
+        unlock = "fcntl.lockf(index, fcntl.LOCK_EX, 1, 999); fcntl.lockf(index, fcntl.LOCK_UN, 1, 999)"
+        then = f"index = opened('db-shm'); {unlock}; os.pwrite(index, b'x', 32767); {unlock}"
+        self.assertEqual(self.end_of_commit(f"{self.change}; os.close(index)", then), "")
+
+    def test_it_returns_if_they_are_kept(self) -> None:
+        on_b = self.connect("b")
+        self.assertEqual(self.end_of_commit("os.pread(index, 1, 0)"), "ok")
+        self.check(on_b, "a")
 
 
 class RefusedWrites(TwoMounts):
