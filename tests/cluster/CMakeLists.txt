@@ -105,7 +105,11 @@ target_link_libraries(client_v1 PRIVATE shoal_api)
 add_dependencies(formats_test client_v1)
 shoal_test(mode_test SOURCES admin/mode_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 300)
 if(NOT SHOAL_SANITIZER)  # a library with a sanitizer wants a program with the same
-  shoal_test(install_test SOURCES install/install_test.cc install/package_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 900)
+  if(NOT SHOAL_LONG)  # packing and unpacking take two minutes of a processor, so only a release does them
+    set(without_packages ENVIRONMENT GTEST_FILTER=-Packages.*)
+  endif()
+  shoal_test(install_test SOURCES install/install_test.cc install/package_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 900
+    ${without_packages})
   add_dependencies(install_test libshoal mount.fuse.shoal manuals)
   # Several machines in namespaces.
   shoal_python_test(hosts_test hosts/three_machines.py TIMEOUT 300 ARGUMENTS ${CMAKE_BINARY_DIR})

@@ -27,17 +27,16 @@ shoal_add_test(simulator_test TIMEOUT 600 LABELS cluster
 
 shoal_add_test(sim_history_test TIMEOUT 60 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/history_test.py)
 
-if(SHOAL_LONG)
-  shoal_add_test(sim_rediscovery_test LABELS cluster COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/rediscovery_test.py ${CMAKE_BINARY_DIR}/bin)
-  set(points *)
-else()
-  set(points */kill,convert:*,build:*,part:*)
-endif()
-
 # These tests use fixed seeds, so that a failure comes from the commit under test and not from a new random case.
 # `tools/test search` tries new seeds.
 set(histories TIMEOUT 3600 LABELS cluster background COMMAND)
 set(sim ${CMAKE_SOURCE_DIR}/tools/sim --bin ${CMAKE_BINARY_DIR}/bin --jobs 1 --shrink 0)
-shoal_add_test(sim_seeds_test ${histories} ${sim} --seeds 1..50)
-shoal_add_test(sim_points_test ${histories} ${sim} --points ${points})
+if(SHOAL_LONG)
+  shoal_add_test(sim_rediscovery_test LABELS cluster COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/rediscovery_test.py ${CMAKE_BINARY_DIR}/bin)
+  shoal_add_test(sim_points_test ${histories} ${sim} --points *)
+  set(seeds 1..50)
+else()
+  set(seeds 1..20)
+endif()
+shoal_add_test(sim_seeds_test ${histories} ${sim} --seeds ${seeds})
 shoal_add_test(sim_scripted_test ${histories} ${CMAKE_CURRENT_SOURCE_DIR}/scripted_test.py ${CMAKE_BINARY_DIR}/bin)
