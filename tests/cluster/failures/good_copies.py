@@ -9,7 +9,7 @@ import tempfile
 import unittest
 
 from support.cluster_site import Site
-from support.wait import await_that
+from support.wait import await_that, holds_within
 
 
 class OneFile(Site):
@@ -88,7 +88,9 @@ class OneFile(Site):
 
         await_that("the marker is stored", is_stored)
         self.run("rm", "shoal:/marker")
-        await_that("the marker is deleted", lambda: not is_stored())
+        # If the cluster has just backed its metadata up, the marker is kept until the next backup.
+        if not holds_within(20, lambda: not is_stored()):
+            assert self.deletes_until(lambda: not is_stored()), "the marker is not deleted"
 
 
 class AbsentCopies(unittest.TestCase):
