@@ -111,7 +111,7 @@ class PinnedFiles(unittest.TestCase):
                 old.do(f"import pathlib; os.path.exists('missing'); {PIN}")
             holder = old if number == 8 else self.holder(self.a)
             remover.do("os.unlink('file')")
-            self.assertEqual(holder.run(READ), str(number))
+            self.assertEqual(holder.run(READ), str(number), "[timing] partial searches have used up their budget too")
 
     @needs_root
     def test_a_descriptor_gives_no_right_to_read(self) -> None:
