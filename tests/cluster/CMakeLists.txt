@@ -35,7 +35,9 @@ if(SHOAL_LONG)  # the simulator has these faults, but measures no real stalls
   shoal_test(failover_test SOURCES failures/failover_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 900)
 endif()
 shoal_test(balance_test SOURCES admin/balance_test.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 400)
-shoal_test(overload_test SOURCES failures/overload_test.cc ${CMAKE_SOURCE_DIR}/tests/fuzz/wire.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 600)
+if(SHOAL_LONG)  # it needs the machine to itself
+  shoal_test(overload_test SOURCES failures/overload_test.cc ${CMAKE_SOURCE_DIR}/tests/fuzz/wire.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 600)
+endif()
 set(actors ${CMAKE_SOURCE_DIR}/tests/fault)
 shoal_test(standby_test SOURCES admin/standby_test.cc ${actors}/disk_faults.cc ${actors}/faults.cc LIBS shoal_cluster_test shoal_common LABELS cluster TIMEOUT 900)
 shoal_test(snapshot_mount_test SOURCES mount/snapshot_mount_test.cc LIBS shoal_cluster_test LABELS cluster TIMEOUT 400)

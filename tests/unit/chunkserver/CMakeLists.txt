@@ -21,5 +21,8 @@ shoal_test(chunkserver_packs SOURCES packs_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_batch SOURCES batch_test.cc LIBS shoal_chunkserver_test)
 shoal_test(chunkserver_parts SOURCES build_test.cc parts_test.cc wrong_sources_test.cc coded.cc
   LIBS shoal_chunkserver_test)
+if(NOT SHOAL_LONG)  # these cases test the test, by leaving syncs out, so only a release runs them
+  set(with_all_syncs ENVIRONMENT GTEST_FILTER=-*.IsNeeded/*)
+endif()
 shoal_test(chunkserver_power_cut SOURCES power_cut_test.cc power_cut_check.cc
-  power_cut_workload.cc LIBS shoal_chunkserver_test TIMEOUT 900)
+  power_cut_workload.cc LIBS shoal_chunkserver_test TIMEOUT 900 ${with_all_syncs})
