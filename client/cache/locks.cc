@@ -366,7 +366,9 @@ void Locks::Lose(const pb::OpenSessionResponse& response) {
   std::unordered_set<InodeId> unlocked;
   if (!response.resumed()) unlocked = std::exchange(unlocked_early_, {});
   for (const auto& [key, ranges] : table_.held()) {
-    if (!lost.Holds(key) && unlocked.erase(key.inode)) unlocked_early_.insert(key.inode);
+    if (response.resumed() || lost.Holds(key)) continue;
+    if (unlocked.erase(key.inode)) unlocked_early_.insert(key.inode);
+    if (const StatePtr state = core_.Find(key.inode)) state->lock_users.Retaken();
   }
   // Record the loss before removing the locks. Otherwise, after a crash in between, the mount's next worker process
   // would find neither the locks nor their loss in the journal.

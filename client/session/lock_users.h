@@ -44,6 +44,10 @@ class LockUsers {
   // Records that `owner` has lost `ranges`, its locks of this kind (flock or fcntl), so that the handles that depend on
   // them fail. `ranges` is sorted, and not empty.
   void Lose(uint64_t owner, bool flock, std::span<const LockRange> ranges);
+  // Records that a lock ended with the session, and that the client has got it back in the next one. No handle fails.
+  // But other clients could change the file in between, and this client then discards its unwritten data.
+  void Retaken() { ++retakes_; }
+  uint64_t retakes() const { return retakes_; }
   // Makes `handle` fail, because its user has lost an exclusive lock on another file.
   void MarkLost(uint64_t handle);
 
@@ -106,6 +110,7 @@ class LockUsers {
   std::map<uint64_t, uint32_t> companions_;
   std::set<uint32_t> lost_writers_;
   size_t lost_handles_ = 0;
+  uint64_t retakes_ = 0;
   bool has_lost_ = false;
   bool distrusts_pages_ = false;
 };

@@ -129,7 +129,7 @@ Task<Result<uint64_t>> FileChange::WriteBack(Buffer pages, client::WriteHow how)
     at = std::max(at, gap.end);
   }
   fs_.pages().EndWriteBack(file_, number);
-  if (!written) LockedMappings::Refused(file_, written.error());
+  if (!written) ++file_.refused_write_backs;
   CO_TRY(written);
   co_return all.begin;
 }

@@ -71,7 +71,7 @@ FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flag
   // pages to that handle without asking the mount, which must refuse its reads.
   file.direct =
       (flags & O_DIRECT) || (writable && (flags & O_APPEND)) || file.handle->state()->lock_users.HasLostHandles();
-  file.losses_seen = LockedMappings::LossesOf(file);
+  LockedMappings::ForgetLosses(file);
   file.leases = engine_.LeaseClock();
   file.record = ledger_.Put(RecordKind::kFile, SavedFile{number, file.handle->id(), flags, file.direct, 0});
   return &file;

@@ -53,23 +53,16 @@ void NoteReleaser(KernelFile::Locked& locked, uint32_t process) {
   noted.push_back(noted.size() < kMostProcesses ? process : 0);
 }
 
-// Returns why stores were lost since the handle's last check, or kOk if none were.
-ErrorCode TakeLoss(FileHandle& handle) {
-  const LockedMappings::Losses seen = std::exchange(handle.losses_seen, LockedMappings::LossesOf(handle));
-  if (seen.write_backs != handle.losses_seen.write_backs) return handle.kernel->refusal;
-  const Status stored = handle.handle->state()->errors.Since(seen.writes);
-  return stored ? ErrorCode::kOk : stored.error().code;
+// Counts the ways in which stores get lost: the engine refuses their pages, or accepts them and fails to store them.
+uint64_t LossesOf(const FileHandle& handle) {
+  return handle.kernel->refused_write_backs + handle.handle->state()->errors.count();
 }
 
 }  // namespace
 
-LockedMappings::Losses LockedMappings::LossesOf(const FileHandle& handle) {
-  return {.write_backs = handle.kernel->refused_write_backs, .writes = handle.handle->state()->errors.count()};
-}
-
-void LockedMappings::Refused(KernelFile& file, const Error& why) {
-  ++file.refused_write_backs;
-  file.refusal = why.code;
+void LockedMappings::ForgetLosses(FileHandle& handle) {
+  handle.losses_seen = LossesOf(handle);
+  handle.retakes_seen = handle.handle->state()->lock_users.retakes();
 }
 
 void LockedMappings::Inherit(KernelFile& file) {
@@ -154,16 +147,15 @@ Task<Status> LockedMappings::BeforeRelease(FileHandle& handle, const client::Cre
     // unmapped it.
     co_await StoreWriteBacks(handle);
   }
+  const bool lost = std::exchange(handle.losses_seen, LossesOf(handle)) != LossesOf(handle);
   if (!mapped) co_return Status();
 
   const client::LockUsers& users = handle.handle->state()->lock_users;
   const bool usable = engine.CheckLocks(*handle.handle).has_value();
-  const ErrorCode loss = TakeLoss(handle);
-  if (usable && loss == ErrorCode::kOk) co_return Status();
+  if (usable && !lost) co_return Status();
   const uint32_t process = caller.process;
   const bool is_companion = users.IsCompanion(handle.handle->number());
-  // kStale means that another client has changed the file while this mount had no session, and so no lock.
-  if (usable && !(exclusive && loss == ErrorCode::kStale)) {
+  if (usable && (!exclusive || handle.retakes_seen == users.retakes())) {
     handle.owes_error = exclusive && is_companion;
     co_return StoresLost();
   }
@@ -219,7 +211,7 @@ Task<Status> LockedMappings::AfterLock(FileHandle& handle, uint32_t process, boo
     co_await fs_.caches().DropOutdated(handle.inode());
     if (fs_.engine().CheckLocks(*handle.handle)) users.TrustPages();
   }
-  handle.losses_seen = LossesOf(handle);
+  ForgetLosses(handle);
   co_return Status();
 }
 

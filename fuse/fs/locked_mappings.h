@@ -57,16 +57,8 @@ class LockedMappings {
   Task<Status> AfterLock(FileHandle& handle, uint32_t process, bool first_exclusive);
 
   static std::unexpected<Error> StoresLost();
-  // Counts of the ways in which stores into a file's mappings get lost.
-  struct Losses {
-    uint64_t write_backs = 0;  // the engine has refused the pages
-    uint64_t writes = 0;       // the engine has accepted them, and has then failed to store them
-
-    bool operator==(const Losses&) const = default;
-  };
-  static Losses LossesOf(const FileHandle& handle);
-  // Call when the engine has refused pages that the kernel wrote back.
-  static void Refused(KernelFile& file, const Error& why);
+  // Makes later releases through `handle` ignore the stores and locks that were lost until now.
+  static void ForgetLosses(FileHandle& handle);
   // Call for an open file that was taken over from the mount's previous process. It is unknown which processes have
   // released locks on the file, so this assumes that any may have left mapped writes that are not written back.
   static void Inherit(KernelFile& file);

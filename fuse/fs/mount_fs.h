@@ -79,7 +79,8 @@ struct FileHandle {
   // An unlock has failed because stores were refused. The handle is a database's, so its next lock fails too.
   bool owes_error = false;
   bool has_filled = false;                   // the kernel has read pages into its cache through this handle
-  LockedMappings::Losses losses_seen;        // LockedMappings::LossesOf when last checked
+  uint64_t losses_seen = 0;                  // how often stores into the file were lost, when last checked
+  uint64_t retakes_seen = 0;                 // LockUsers::retakes when the handle got its exclusive lock
   std::optional<Companions::Locker> locker;  // the process that last took a lock through this handle, for Companions
 
   InodeId inode() const { return handle->inode(); }

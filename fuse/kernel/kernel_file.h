@@ -188,8 +188,7 @@ struct KernelFile {
   Handles handles;
   Locked locked;
   AppendState appends;
-  uint64_t refused_write_backs = 0;    // number of failed writebacks; what programs had stored in those pages is lost
-  ErrorCode refusal = ErrorCode::kOk;  // the error of the last of them
+  uint64_t refused_write_backs = 0;  // number of failed writebacks; what programs had stored in those pages is lost
   // The directory in which the file was last looked up, created or renamed; none if this worker has seen none of these.
   InodeId directory;
   // Other mounts could change the file while it was open on this mount. The flag survives a crash or an upgrade.

@@ -311,7 +311,7 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
       fs.freshness().Changed(file->inode());
       if (*written && !mapped) fs.appends().Written(*file, piece, how.if_size.has_value(), **written);
       if (*written) change.Done(**written, size);
-      else if (mapped) LockedMappings::Refused(*file->kernel, written->error());
+      else if (mapped) ++file->kernel->refused_write_backs;
       if (*written && change.IsFinished()) call.Written(size);
       else FinishWrite(fs, std::move(call), file, std::move(change), std::move(*written), size);
       return;
