@@ -85,8 +85,12 @@ class FileLease {
   // Stops making writes conditional on the file's change counter. Call it once the metaserver has checked the counter,
   // or when no data from a lost lease is left.
   void ForgetExpectedChange() {
-    if (!for_successor_) expected_change_ = 0;
+    if (!for_successor_ && !keeps_expecting_) expected_change_ = 0;
   }
+  // While `keep` is set, ForgetExpectedChange does nothing, so the metaserver checks every grant and commit. That is
+  // for writes that must not outlive a lease which the client is returning, and would not claim after a restart.
+  void KeepExpecting(bool keep) { keeps_expecting_ = keep; }
+  bool KeepsExpecting() const { return keeps_expecting_; }
   // Records that this client's own change has raised the file's change counter to `change`, so that the rise is not
   // taken for another client's change.
   void OwnChange(uint64_t change);
@@ -133,6 +137,7 @@ class FileLease {
   // True if expected_change_ was set only so that the crash journal passes it to the process that takes over the mount
   // after a crash. This process then does not send it with its writes.
   bool for_successor_ = false;
+  bool keeps_expecting_ = false;
   uint64_t epoch_ = 0;
   uint64_t reads_answered_ = 0, kept_below_ = 0;
   // The change counter that the file must still have, or the metaserver refuses the buffered writes; 0: no check.

@@ -39,6 +39,8 @@ Task<void> MappedStores::Release(StatePtr state) {
   }
   state->held.Clear();
   state->progress.WakeAll();
+  if (state->lease.KeepsExpecting()) co_await writer_.Flush(state);
+  state->lease.KeepExpecting(false);
   writer_.Rest(state);
 }
 
@@ -110,7 +112,10 @@ Task<Status> MappedStores::Merge(StatePtr state) {
   // A block with too many runs of changed bytes is written as one range, including the unchanged bytes between them. A
   // restarted metaserver might let another client write those bytes first. So act as if the lease were lost, which
   // makes the metaserver refuse the write if the file has changed.
-  if (!scattered.empty()) state->lease.Lose(state->attr, true, false);
+  if (!scattered.empty()) {
+    state->lease.Lose(state->attr, true, false);
+    state->lease.KeepExpecting(true);
+  }
   CO_TRY(co_await Fetch(state, std::move(scattered), &Block::now));
   for (Block& block : blocks) Write(state, block);
   co_return Status{};

@@ -43,21 +43,23 @@ class MappedStores(unittest.TestCase):
         # Use noatime, because updating an access time would recall the leases on the file.
         cls.mounts = [cls.site.new_mount("-o", "noatime") for _ in range(3)]
 
-    def map_everywhere(self, data: bytes) -> list[mmap.mmap]:
-        """Creates a file with `data`, and maps it on each mount. Each mount reads all pages, and so gets a shared
-        lease."""
+    def map_everywhere(self, data: bytes, offset: int = 0) -> list[mmap.mmap]:
+        """Creates a file with `data` at `offset`, and maps that part on each mount. Each mount reads all pages, and so
+        gets a shared lease."""
         self.paths = [home(mount) / self._testMethodName for mount in self.mounts]
         mappings = []
         with acting_as(ANN):
-            self.paths[0].write_bytes(data)
+            with open(self.paths[0], "wb") as file:
+                file.seek(offset)
+                file.write(data)
             for path in self.paths:
                 with open(path, "r+b") as file:
-                    mappings.append(self.enterContext(mmap.mmap(file.fileno(), 0)))
+                    mappings.append(self.enterContext(mmap.mmap(file.fileno(), 0, offset=offset)))
         self.assertTrue(all(mapping[:] == data for mapping in mappings * 2))
         return mappings
 
-    def check(self, mappings: list[mmap.mmap], wanted: bytes) -> None:
-        self.assertTrue(self.site.read(f"shoal:/{HOMES[ANN]}/{self._testMethodName}") == wanted)
+    def check(self, mappings: list[mmap.mmap], wanted: bytes, offset: int = 0) -> None:
+        self.assertTrue(self.site.read(f"shoal:/{HOMES[ANN]}/{self._testMethodName}")[offset:] == wanted)
         self.assertTrue(all(mapping[:] == wanted for mapping in mappings))
 
     def test_neighbouring_bytes(self) -> None:
@@ -104,12 +106,13 @@ class MappedStores(unittest.TestCase):
 
     def test_columns_of_an_array_that_are_synced_at_once(self) -> None:
         numbers = array.array("d", range(3 * 200_000))
-        mappings = self.map_everywhere(bytes(len(numbers) * numbers.itemsize))
+        offset = 62 << 20  # so that the array lies in two chunks
+        mappings = self.map_everywhere(bytes(len(numbers) * numbers.itemsize), offset)
         for column, mapping in enumerate(mappings):
             with memoryview(mapping) as view, view.cast("d") as cells:
                 cells[column::3] = memoryview(numbers)[column::3]
         sync_at_once(*mappings)
-        self.check(mappings, numbers.tobytes())
+        self.check(mappings, numbers.tobytes(), offset)
 
     def test_who_waits_for_a_silent_holder_keeps_its_session(self) -> None:
         a, b, _ = mappings = self.map_everywhere(b"..")

@@ -61,6 +61,19 @@ TEST(FileLeaseTest, WhatWasWrittenUnderALostLeaseNamesTheFileItWasWrittenFor) {
   EXPECT_EQ(lease.expected_change(), 0u);
 }
 
+TEST(FileLeaseTest, EveryGrantOfAMergeNamesTheFileItWasMergedWith) {
+  FileLease lease;
+  lease.Lose(FileAt(7, 3), true, false);
+  lease.KeepExpecting(true);
+  lease.ForgetExpectedChange();  // the first chunk is granted
+  pb::GrantWriteRequest second;
+  lease.SetExpected(second);
+  EXPECT_EQ(second.expected_foreign_change(), 3u);
+  lease.KeepExpecting(false);
+  lease.ForgetExpectedChange();
+  EXPECT_EQ(lease.expected_change(), 0u);
+}
+
 TEST(FileLeaseTest, PagesOfALostLeaseAreNotWrittenOverWhatOthersWrote) {
   FileLease lease;
   EXPECT_TRUE(lease.CheckMappedWrite(FileAt(5), true));
