@@ -10,7 +10,10 @@ namespace {
 
 // Returns a hash, never 0, of the size and modification time. The change counter would also count a new name or mode,
 // and a program that is replaced by rename(2) must keep running.
-uint64_t ProgramVersionOf(const Attr& file) { return Checksum(&file.mtime_ns, sizeof file.mtime_ns, file.size) | 1; }
+uint64_t ProgramVersionOf(const Attr& file) {
+  const uint64_t version[] = {file.size, static_cast<uint64_t>(file.mtime_ns)};
+  return BlockChecksum(version, sizeof version);
+}
 
 }  // namespace
 

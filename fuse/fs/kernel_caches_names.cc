@@ -115,7 +115,7 @@ void KernelCaches::ReportOutdatedNames() {
 }
 
 Task<void> KernelCaches::ExpireNames(InodeId directory) {
-  if (IsOutdated(directory)) fs_.rename_sources().Unexpired(directory, cached_.NamesIn(directory));
+  ReportOutdatedNames();
   while (!expiring_.insert(directory).second) co_await notifier_.changed().Wait();
   bool timed_out = !expiry_works_;
   while (true) {
