@@ -2,8 +2,11 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <ctime>
 #include <iterator>
 #include <utility>
@@ -39,6 +42,9 @@ std::vector<std::string> InProc(const std::vector<uint32_t>& ids) {
   for (const uint32_t id : ids) folders.push_back("/proc/" + std::to_string(id));
   return folders;
 }
+
+// Returns whether `id` is the first thread of a process. The signal 0 only checks that, and never waits.
+bool IsProcess(uint32_t id) { return syscall(SYS_tgkill, id, id, 0) == 0 || errno != ESRCH; }
 
 Duration ThreadTime() {
   timespec time{};
@@ -133,8 +139,8 @@ Task<void> PinnedFiles::Search() {
 Task<void> PinnedFiles::SearchOnce() {
   const Scope scope = suspects_.Affordable(Now());
   const uint32_t newest = scope >= Scope::kSuspects ? NewestProcessId() : 0;
-  const std::vector<uint32_t> suspects = suspects_.Of(scope, newest, Now());
-  const std::vector<uint32_t> holders = suspects_.Of(Scope::kHolders, newest, Now());
+  const std::vector<uint32_t> suspects = suspects_.Of(scope, newest, Now(), IsProcess);
+  const std::vector<uint32_t> holders = suspects_.Of(Scope::kHolders, newest, Now(), IsProcess);
   const bool own_table = std::exchange(table_changed_, false) || scope == Scope::kAll;
   std::unordered_set<InodeId> missed;
   if (scope == Scope::kAll) {

@@ -49,8 +49,9 @@ class PinSuspects {
   SteadyTime all_at() const { return all_at_; }
 
   // Returns the ids of the processes and threads to search for `scope`, which must not be kAll. `newest` is the last
-  // process id that the kernel has assigned.
-  std::vector<uint32_t> Of(Scope scope, uint32_t newest, SteadyTime now) const {
+  // process id that the kernel has assigned. Most new ids are those of threads, which share the descriptors of their
+  // process, so only those are taken for which `is_process` is true.
+  std::vector<uint32_t> Of(Scope scope, uint32_t newest, SteadyTime now, bool (*is_process)(uint32_t)) const {
     std::vector<uint32_t> ids;
     ids.reserve(holders_.size());
     for (const auto& [process, until] : holders_) ids.push_back(process);
@@ -60,7 +61,9 @@ class PinSuspects {
     }
     // Add the recently started processes: the pids assigned since `newest_searched_`, at most kMaxNew. Pids wrap
     // around, so `newest` may be the lower of the two.
-    for (uint32_t id = newest; id != newest_searched_ && id > 0 && newest - id < kMaxNew; --id) ids.push_back(id);
+    for (uint32_t id = newest; id != newest_searched_ && id > 0 && newest - id < kMaxNew; --id) {
+      if (is_process(id)) ids.push_back(id);
+    }
     std::ranges::sort(ids);
     ids.erase(std::ranges::unique(ids).begin(), ids.end());
     return ids;

@@ -103,6 +103,8 @@ class PinnedFiles(unittest.TestCase):
 
     def test_first_pins_are_kept_while_complete_searches_are_rationed(self) -> None:
         remover, old, crowd = map(self.site.program, (self.a, self.a, self.site.top))
+        # A process counts as new until the second full search, so `old` would otherwise be searched for that reason.
+        remover.do("for _ in range(2): open('first', 'w').close(); os.unlink('first')")
         # With so many descriptors, full searches of /proc soon use up the mount's processor budget for them.
         crowd.do("for _ in range(4000): os.dup(0)")
         for number in range(12):
@@ -111,7 +113,8 @@ class PinnedFiles(unittest.TestCase):
                 old.do(f"import pathlib; os.path.exists('missing'); {PIN}")
             holder = old if number == 8 else self.holder(self.a)
             remover.do("os.unlink('file')")
-            self.assertEqual(holder.run(READ), str(number), "[timing] partial searches have used up their budget too")
+            self.assertEqual(holder.run(READ), str(number))
+            holder.end()
 
     @needs_root
     def test_a_descriptor_gives_no_right_to_read(self) -> None:
