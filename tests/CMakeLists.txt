@@ -1,6 +1,9 @@
 # Tests. Each folder under unit/ mirrors one of the sources and registers its own with shoal_test.
 find_package(GTest REQUIRED)
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
+# Use the interpreter itself. The wrapper of a version manager such as pyenv costs each test a tenth of a second.
+execute_process(COMMAND ${Python3_EXECUTABLE} -c "import sys; print(sys.executable)"
+  OUTPUT_VARIABLE Python3_EXECUTABLE OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
 option(SHOAL_LONG "Random tests run at full length, and have a day for it" OFF)
 include(support/schedule.cmake)
 add_dependencies(default_tests shoal shoal-metaserver shoal-chunkserver libshoal shoal_jni mount.fuse.shoal)

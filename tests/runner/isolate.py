@@ -153,6 +153,7 @@ def main(arguments: list[str]) -> int:
         os.chmod(scratch, 0o1777)
         os.environ.update(dict.fromkeys(("TMPDIR", "TEST_TMPDIR", "SHOAL_TEST_DIR"), scratch))
         os.environ.setdefault("SHOAL_SEED", "1")
+        os.environ["PATH"] = f"{os.path.dirname(sys.executable)}:{os.environ['PATH']}"  # for "python3", as in CMake
         if unshare := namespaces(row):
             return subprocess.call([*unshare, sys.executable, "-S", __file__, INSIDE, name, *command])
         return run(row, command, scratch, is_inside)

@@ -1,7 +1,10 @@
 """Helpers for the tests in this folder: sets up three servers and a client with the commands of
 docs/start/install.md."""
+import fcntl
+import os
 import pathlib
 import re
+import shutil
 import subprocess
 import time
 
@@ -28,17 +31,34 @@ def commands(page: str, machines: str) -> list[str]:
     return [block.replace("\n", "; ") for block in blocks(page, machines)]
 
 
+def pack(build: pathlib.Path, to: pathlib.Path) -> None:
+    subprocess.run(["cpack", "-G", "DEB", "--config", build / "CPackConfig.cmake", "-B", SPACE / "packages",
+                    "-D", "CPACK_DEBIAN_COMPRESSION_TYPE=gzip",
+                    "-D", "CPACK_COMPONENTS_ALL=metaserver;chunkserver;client"],
+                   check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    shutil.rmtree(SPACE / "packages/_CPack_Packages")
+    shutil.move(SPACE / "packages", to)
+    step("the packages are made")
+
+
 def packages_of(folder: pathlib.Path) -> list[pathlib.Path]:
     """Returns the Debian packages in `folder`, or builds them if it is a build directory. Create a Network first: it
-    mounts the tmpfs to which they are written."""
-    if (folder / "CPackConfig.cmake").exists():
-        subprocess.run(["cpack", "-G", "DEB", "--config", folder / "CPackConfig.cmake", "-B", SPACE / "packages",
-                        "-D", "CPACK_DEBIAN_COMPRESSION_TYPE=gzip",
-                        "-D", "CPACK_COMPONENTS_ALL=metaserver;chunkserver;client"],
-                       check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        folder = SPACE / "packages"
-        step("the packages are made")
-    return list(folder.glob("*.deb"))
+    mounts the tmpfs on which they are built.
+
+    Building takes half a minute, so the tests of one run of tools/test share the packages.
+    """
+    if not (folder / "CPackConfig.cmake").exists():
+        return list(folder.glob("*.deb"))
+    run = os.environ.get("SHOAL_BUILD_BEGAN") or str(time.time())
+    (shared := folder / "Testing/packages").mkdir(parents=True, exist_ok=True)
+    with open(shared / "run", "a+") as stamp:
+        fcntl.flock(stamp, fcntl.LOCK_EX)
+        if (shared / "run").read_text() != run:
+            stamp.truncate(0)
+            shutil.rmtree(shared / "made", ignore_errors=True)
+            pack(folder, shared / "made")
+            stamp.write(run)
+        return list(shutil.copytree(shared / "made", SPACE / "packages", dirs_exist_ok=True).glob("*.deb"))
 
 
 def set_up(folder: pathlib.Path) -> tuple[Network, list[Host], Host]:

@@ -79,7 +79,7 @@
           <redirectTestOutputToFile>true</redirectTestOutputToFile>
           <trimStackTrace>false</trimStackTrace>
           <!-- `run` looks for warnings in this log. -->
-          <argLine>--enable-native-access=ALL-UNNAMED -XX:+EnableDynamicAgentLoading
+          <argLine>--enable-native-access=ALL-UNNAMED -XX:+EnableDynamicAgentLoading -XX:TieredStopAtLevel=1
             -Xcheck:jni -XX:+UnlockDiagnosticVMOptions -XX:+LogVMOutput -XX:LogFile=target/jvm.log</argLine>
         </configuration>
       </plugin>
