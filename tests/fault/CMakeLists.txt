@@ -5,7 +5,7 @@ if(SHOAL_LONG)
   set(standby_linear_seconds 300)
 else()
   set(storm_length --seconds 30)  # it goes on until each kind of fault has struck
-  set(corruption_length --count 150 --files 60 --seconds 150)
+  set(corruption_length --count 100 --files 50 --seconds 150)
   set(linear_seconds 15)
   set(standby_linear_seconds 25)  # three take-overs
 endif()
@@ -75,4 +75,6 @@ add_dependencies(loop_disk_test lossyfs)
 
 # The fault matrix: a sample that follows from the seed, or all of it with SHOAL_LONG.
 shoal_python_test(matrix_test matrix/matrix.py TIMEOUT 1200 ARGUMENTS ${CMAKE_BINARY_DIR}/bin --sample 1)
-shoal_python_test(standby_faults_test matrix/metadata_faults.py TIMEOUT 600)
+if(SHOAL_LONG)
+  shoal_python_test(standby_faults_test matrix/metadata_faults.py TIMEOUT 600)
+endif()

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from back_site import USERS, Mounted, acting_as, now, state_of
 from support.environment import SEED
 
-ROUNDS = 60 if os.environ.get("SHOAL_LONG") else 12
+ROUNDS = 60 if os.environ.get("SHOAL_LONG") else 5  # one round for each way back
 
 
 def append(path: pathlib.Path, line: str) -> None:

@@ -92,7 +92,7 @@ def storm(site: HandoverSite, rounds: int, resends: bool) -> float:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("programs", type=pathlib.Path)
-    parser.add_argument("--rounds", type=int, default=8)
+    parser.add_argument("--rounds", type=int, default=8 if os.environ.get("SHOAL_LONG") else 3)
     parser.add_argument("--resend", choices=["yes", "no"], help="default: one run of each")
     parser.add_argument("--max-pause", type=float, default=PATIENCE, help="seconds; 1 on a machine that is idle")
     arguments = parser.parse_args()

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <csignal>
+#include <cstdlib>
 #include <fstream>
 
 #include "tests/cluster/support/two_mounts.h"
@@ -138,7 +139,7 @@ TEST(Applications, PostgresqlStartsFromACloneOfEachSnapshot) {
     outcome = database.Do("pgbench -q -i postgres");
     ASSERT_EQ(outcome.exit, 0) << outcome.Text();
     const auto load = database.Begin("exec pgbench -n -c 4 -T 600 postgres");
-    for (int i = 0; i < 10; ++i) {
+    for (int i = 0; i < (std::getenv("SHOAL_LONG") ? 10 : 3); ++i) {
       const int before = database.Transactions();
       int& now = committed.emplace_back();
       ASSERT_TRUE(Eventually([&] { return (now = database.Transactions()) > before + 30; }));

@@ -32,7 +32,7 @@ def rule(**arguments: Any) -> Callable[[Callable[..., None]], Any]:
 
 def run(machine: type, examples: int) -> None:
     print(f"SHOAL_SEED={SEED}")
-    settings = hypothesis.settings(max_examples=examples * (30 if LONG else 1), stateful_step_count=40, deadline=None,
+    settings = hypothesis.settings(max_examples=examples * (60 if LONG else 1), stateful_step_count=40, deadline=None,
                                    database=None, derandomize=False, report_multiple_bugs=False,
                                    suppress_health_check=list(hypothesis.HealthCheck))
     as_test: Any = stateful.run_state_machine_as_test

@@ -288,4 +288,4 @@ class Calls(models.Twins):
 
 
 def test_against_local_file_system() -> None:
-    models.run(Calls, 30)
+    models.run(Calls, 15)

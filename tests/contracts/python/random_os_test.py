@@ -246,4 +246,4 @@ class Calls(models.Twins):
 
 
 def test_against_os() -> None:
-    models.run(Calls, 40)
+    models.run(Calls, 20)
