@@ -84,7 +84,8 @@ class InterruptedRenames(unittest.TestCase):
     def race(self, crashes: bool, *flags: str, open_files: int = 0) -> None:
         site = self.enterContext(UserSite())
         relay, fast = site.relay(), site.program(home(site.new_mount()))
-        fast.do("os.mkdir('todo'); os.mkdir('taken'); os.close(opened('todo/job'))")
+        # The target's lookup must wait for the metaserver. After a slow answer a mount lists directories ahead, if it may.
+        fast.do("os.mkdir('todo'); os.mkdir('taken', 0o300); os.close(opened('todo/job'))")
         mount = site.new_mount("--meta", relay.address, *flags)
         slow, viewer, session = site.program(home(mount)), site.program(home(mount)), site.session_of(mount)
         slow.do("todo, taken = (os.open(name, os.O_PATH) for name in ('todo', 'taken'))")
