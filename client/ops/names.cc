@@ -304,15 +304,23 @@ Task<Result<Attr>> Engine::Rmdir(const Cred& cred, InodeId parent, std::string_v
 // Flushes a file before it is renamed, and returns any unreported write error. Programs replace a file by renaming a
 // new one over it, so the old file must stay unless all replicas have the new bytes. If `commit` is not null, the
 // commit of the file's size may be left in flight, and is then stored in `*commit`.
-static Task<Status> WriteOutBeforeRename(EngineImpl& impl, InodeId inode, std::shared_ptr<EarlyCommit>* commit) {
+//
+// If the rename `replaces` a file, this also syncs the bytes. Names become durable seconds before data does, so a power
+// cut would otherwise take both versions.
+static Task<Status> WriteOutBeforeRename(EngineImpl& impl, InodeId inode, std::shared_ptr<EarlyCommit>* commit,
+                                         bool replaces = false) {
   Core& core = impl.core;
-  if (!core.Find(inode) && !core.unheard_errors.contains(inode)) co_return Status{};
+  if (!core.Find(inode) && !core.unheard_errors.contains(inode) && !(replaces && core.unsynced.contains(inode)))
+    co_return Status{};
   StatePtr state = core.State(inode);
   const Pin pin(core, state);
   uint64_t place = state->errors.unheard_place();
+  if (replaces && !state->HoldsBack()) impl.writer.Push(state, true);  // bytes that are not sent yet need no extra trip
   if (!state->IsClean() && commit) *commit = co_await impl.writer.FlushForRename(state);
   else if (!state->IsClean()) co_await impl.writer.Flush(state);
-  co_return state->errors.Report(&place);
+  CO_TRY(state->errors.Report(&place));
+  if (replaces) co_return co_await impl.fsync.Stabilize(state);
+  co_return Status{};
 }
 
 static Task<Status> AwaitCommit(EngineImpl& impl, InodeId inode, std::shared_ptr<EarlyCommit> commit) {
@@ -327,14 +335,26 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
   CO_TRY(CheckName(name));
   CO_TRY(CheckName(new_name));
   const uint64_t session = impl_->core.session.id();
+  const bool unsynced = !impl_->core.to_write.empty() || !impl_->core.unsynced.empty() || impl_->core.unstable > 0;
+  const InodeId* cached = impl_->names.Find(new_parent, std::string(new_name));
+  const bool replaces = !(flags & RENAME_NOREPLACE) && (!unchanged || unchanged->inode);
+  // Only a rename that replaces a file must wait for a disk. So if the new name may be unused, try that first.
+  if (unsynced && flags == 0 && !unchanged && !(cached && *cached)) {
+    Result<Renamed> renamed = co_await Rename(cred, parent, name, new_parent, new_name, RENAME_NOREPLACE);
+    if (renamed || renamed.error().code != ErrorCode::kExists) co_return renamed;
+  }
+  if (unsynced && (flags & RENAME_EXCHANGE)) {
+    CO_TRY_ASSIGN(const Attr other, co_await Lookup(cred, new_parent, new_name));
+    CO_TRY(co_await WriteOutBeforeRename(*impl_, other.inode, nullptr, true));
+  }
   const InodeId* known = impl_->core.leases.FindName(parent, std::string(name));
   InodeId source = known ? *known : InodeId();
-  if (!known && impl_->core.MayLackWrites()) {
+  if (!known && (impl_->core.MayLackWrites() || (replaces && unsynced))) {
     Result<Attr> found = co_await Lookup(cred, parent, name);
     if (found) source = found->inode;
   }
   std::shared_ptr<EarlyCommit> commit;
-  CO_TRY(co_await WriteOutBeforeRename(*impl_, source, unchanged ? nullptr : &commit));
+  CO_TRY(co_await WriteOutBeforeRename(*impl_, source, unchanged ? nullptr : &commit, replaces));
   pb::RenameRequest request;
   request.set_parent(parent.value);
   FillText(request.mutable_name(), name);

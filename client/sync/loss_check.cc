@@ -84,7 +84,7 @@ Task<Status> LossCheck::CheckChunk(StatePtr state, ChunkWriterPtr chunk, TxnId d
       co_return Status{};
     }
     if (!*kept && same && chunk->IsIdle()) {
-      if (!report) co_return Fail(ErrorCode::kIo);
+      if (!report) co_return Fail(ErrorCode::kIo, "a power cut has taken unsynced bytes: write them again");
       Error lost{
           ErrorCode::kIo,
           fmt::format("{}: bytes between offsets {} and {} were not synced yet when all servers that had them "

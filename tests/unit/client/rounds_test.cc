@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
+#include <atomic>
+
 #include "common/base/limits.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/client/fakes.h"
@@ -277,6 +279,67 @@ TEST_F(RenameRounds, ItFollowsTheCommitAtOnceAndFailsWithIt) {
   EXPECT_EQ(rename.committed_mtime_ns(), commit.mtime_ns());
   RefuseCommit();
   EXPECT_EQ(c.meta.Count(pb::RENAME), 1);
+}
+
+// Tests renaming a file that was closed without a sync. The client does not know whether the new name exists.
+class SaveByRename : public testing::Test {
+ protected:
+  void SetUp() override {
+    c.Start();
+    HandlePtr file = c.Create(O_RDWR);
+    ASSERT_TRUE(c.Write(*file, 0, "new"));
+    ASSERT_TRUE(c.Run(c.engine->Release(std::move(file))));
+  }
+  void LetTargetExist() {
+    c.meta.SetHook(pb::RENAME, [this](Request& request) {
+      pb::RenameRequest rename;
+      EXPECT_TRUE(request.Parse(rename));
+      replaced = !(rename.flags() & RENAME_NOREPLACE);
+      if (!replaced) request.AnswerError({ErrorCode::kExists, ""});
+      return !replaced;
+    });
+  }
+  Task<Result<Engine::Renamed>> Rename(uint32_t flags = 0) {
+    return c.engine->Rename(c.cred, kRootInode, "f", kRootInode, "g", flags);
+  }
+
+  std::atomic<bool> replaced = false;
+  FakeCluster c;
+};
+
+TEST_F(SaveByRename, AnUnusedNameWaitsForNoDisk) {
+  EXPECT_TRUE(c.Run(Rename()));
+  EXPECT_EQ(c.meta.Count(pb::RENAME), 1);
+  EXPECT_EQ(c.chunk[0]->Count(pb::SYNC_CHUNK), 0);
+}
+
+TEST_F(SaveByRename, TheOldFileStaysUntilAllReplicasHaveSyncedTheNewOne) {
+  LetTargetExist();
+  c.chunk[2]->SetHook(pb::SYNC_CHUNK, c.Hold());
+  std::future<Result<Engine::Renamed>> renamed = c.Begin(Rename());
+  ASSERT_TRUE(Eventually([&] { return replaced || c.chunk[2]->Count(pb::SYNC_CHUNK) == 1; }));
+  ASSERT_FALSE(replaced);
+  c.server_loop.Sync([&] { c.held.at(0)->Answer(pb::SyncChunkResponse()); });
+  EXPECT_TRUE(renamed.get());
+  EXPECT_TRUE(replaced);
+  EXPECT_EQ(c.meta.Count(pb::FSYNC), 0) << "the metaserver's disk is not waited for";
+}
+
+TEST_F(SaveByRename, TheOldFileStaysIfTheSyncFails) {
+  LetTargetExist();
+  c.chunk[0]->SetHook(pb::SYNC_CHUNK, AnswerError(ErrorCode::kIo));
+  c.meta.SetHook(pb::REPORT_REPLICA, AnswerError(ErrorCode::kIo));
+  EXPECT_FALSE(c.Run(Rename()));
+  EXPECT_FALSE(replaced);
+}
+
+TEST_F(SaveByRename, AnExchangeSyncsTheFileUnderEitherName) {
+  c.server_loop.Sync([&] {
+    c.meta.attrs[99].set_inode(99);
+    c.meta.names["g"] = std::exchange(c.meta.names["f"], 99);
+  });
+  EXPECT_TRUE(c.Run(Rename(RENAME_EXCHANGE)));
+  EXPECT_EQ(c.chunk[0]->Count(pb::SYNC_CHUNK), 1);
 }
 
 // Tests page-sized reads of a newly written file of 2 MB. The client is configured as in a mount, where read-ahead in
