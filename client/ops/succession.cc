@@ -284,8 +284,7 @@ Task<void> Succession::Fence(StatePtr state) {
 
 Task<void> Succession::FinishWriting(StatePtr state) {
   if (state->fencing) co_await Fence(state);
-  co_await parts_.writer.SettleQuietly(state);
-  co_await parts_.writer.Commit(state);
+  co_await parts_.writer.FlushQuietly(state);
   parts_.opens.End(std::move(state), false);
 }
 

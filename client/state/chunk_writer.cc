@@ -141,6 +141,21 @@ uint64_t ChunkWriters::written_end() const {
   return end;
 }
 
+uint64_t ChunkWriters::FirstPendingFrom(uint64_t size) const {
+  uint64_t first = UINT64_MAX;
+  for (auto it = writers_.lower_bound(size / kChunkSize); it != writers_.end() && first == UINT64_MAX; ++it) {
+    const auto note = [&, start = it->first * kChunkSize](uint64_t begin, uint64_t end) {
+      if (start + end > size) first = std::min(first, std::max(start + begin, size));
+    };
+    for (const WriteOpPtr& op : it->second->queue) {
+      if (!op->done && op->kind == pb::WRITE_DATA) note(op->begin, op->end);
+    }
+    for (const WriteBatch::Piece& piece : it->second->gather.Peek())
+      note(piece.offset, piece.offset + piece.bytes.size());
+  }
+  return first;
+}
+
 void ChunkWriters::ForgetUnstable(uint64_t begin, uint64_t end) {
   for (const auto& [index, writer] : writers_) {
     const uint64_t start = index * kChunkSize;

@@ -204,6 +204,8 @@ class ChunkWriters {
   }
   size_t bytes() const;          // number of bytes in buffered and queued writes, over all chunks
   uint64_t written_end() const;  // file offset just past the last pending byte; 0 if there is none
+  // Returns the first offset from `size` on that a pending write may cover, or UINT64_MAX if there is none.
+  uint64_t FirstPendingFrom(uint64_t size) const;
   // Forgets the checksums of unsynced writes in [begin, end) of the file, after that range was truncated or discarded.
   void ForgetUnstable(uint64_t begin, uint64_t end);
   // Removes the writers that are idle and whose data is durable. Returns true if all writers were idle.

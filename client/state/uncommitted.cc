@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/limits.h"
 #include "common/cluster/posix_rules.h"
 
 namespace shoal::client {
@@ -98,11 +99,26 @@ bool Uncommitted::OnlyTimes(uint64_t size) const {
   return !first && applied_end_ <= size && !kill_set_ids_ && !under_way_;
 }
 
-Uncommitted::Commit Uncommitted::Begin() {
+uint64_t Uncommitted::StoredEnd(uint64_t unstored) const {
+  // The metaserver clears a torn chunk beyond the file's size, so that size must cover all applied writes.
+  if (std::ranges::any_of(sent_, [](const auto& entry) { return entry.second.torn; })) return applied_end_;
+  return std::clamp(unstored, reached_, applied_end_);
+}
+
+Uncommitted::Commit Uncommitted::Begin(uint64_t unstored, SteadyTime now) {
   under_way_ = true;
-  pending_ = false;
   killing_ = std::exchange(kill_set_ids_, false);
-  return {.end = std::exchange(applied_end_, 0), .mtime_ns = mtime_ns_, .kill_set_ids = killing_, .chunks = sent_};
+  Commit commit{.end = StoredEnd(unstored), .mtime_ns = mtime_ns_, .kill_set_ids = killing_, .chunks = sent_};
+  reached_ = 0;
+  pending_ = commit.end < applied_end_;
+  if (!pending_) applied_end_ = 0;
+  pending_since_ = now;
+  for (auto& [index, sent] : commit.chunks) {
+    // A chunk that lies beyond the size is reported as if its writes were still on their way.
+    if (pending_ && index * kChunkSize >= commit.end) sent = {.chunk = sent.chunk, .changes = sent.changes};
+    sent.under_way = pending_;
+  }
+  return commit;
 }
 
 void Uncommitted::TellTornAgain(const Commit& commit, SteadyTime now) {

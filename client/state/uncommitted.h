@@ -26,7 +26,7 @@ struct SentChunk {
   // it has reported none.
   std::optional<uint32_t> blocks;
   std::pair<uint32_t, uint64_t> counted;  // chunk version and write number that `blocks` is from
-  bool under_way = false;  // only in a Commit's copy: writes to the chunk were unanswered when the commit began
+  bool under_way = false;  // only in a Commit's copy: the commit may not cover all writes that were sent to the chunk
 };
 
 // Holds the changes that write(2) has made to a file's size, times and set-id bits, which this client shows at once.
@@ -99,6 +99,12 @@ class Uncommitted {
   const std::map<uint64_t, SentChunk>& sent() const { return sent_; }
   bool HasFirst(uint64_t index, ChunkId chunk) const;
   uint64_t applied_end() const { return applied_end_; }
+  // Records that all writes have ended which were accepted when end() returned `end`. The next commit covers them,
+  // whatever has been written since.
+  void Reached(uint64_t end) { reached_ = std::max(reached_, std::min(end, applied_end_)); }
+  // Returns the size that a commit may report, given `unstored`, the first offset beyond the committed size for which a
+  // write is pending. Writes to different chunks are applied in any order, and a size must not cover a missing one.
+  uint64_t StoredEnd(uint64_t unstored) const;
   // IsPending returns whether there is something to commit. Age returns how long that has been waiting.
   bool IsPending() const { return pending_; }
   Duration Age(SteadyTime now) const { return now - pending_since_; }
@@ -113,7 +119,8 @@ class Uncommitted {
     bool kill_set_ids = false;
     std::map<uint64_t, SentChunk> chunks;  // keyed by the chunk's index in the file
   };
-  Commit Begin();
+  // Starts a commit of the size StoredEnd(unstored). What has been applied beyond that size stays pending, as of `now`.
+  Commit Begin(uint64_t unstored = UINT64_MAX, SteadyTime now = {});
   // Finishes a commit, and forgets the changes that it has reported to the metaserver. `idle` says that no other write
   // is pending; otherwise the mtime is kept for the next commit.
   void End(const Commit& commit, bool idle);
@@ -147,6 +154,7 @@ class Uncommitted {
   bool pending_ = false;
   SteadyTime pending_since_{};
   uint64_t applied_end_ = 0;
+  uint64_t reached_ = 0;  // at most applied_end_
   std::map<uint64_t, SentChunk> sent_;
   bool under_way_ = false;
 

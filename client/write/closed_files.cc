@@ -73,8 +73,7 @@ Task<void> ClosedFiles::Linger() {
 }
 
 Task<void> ClosedFiles::Send(StatePtr state, std::shared_ptr<Group> group) {
-  co_await writer_.SettleQuietly(state);
-  co_await writer_.Commit(state);
+  co_await writer_.FlushQuietly(state);
   if (--group->left == 0) group->over.Set(true);
 }
 

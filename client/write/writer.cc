@@ -258,8 +258,12 @@ Task<Status> Writer::PutThrough(StatePtr state, uint64_t since) {
     }
   }
   for (const WriteOpPtr& op : ops) op->awaited = true;
+  const uint64_t end = state->uncommitted.end();
   Status status = co_await AllArrived(state, &ops);
-  if (status) co_return status;
+  if (status) {
+    state->uncommitted.Reached(end);
+    co_return status;
+  }
   // The write failed, so undo its extension of the file's size, once no commit is in flight.
   while (state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
   state->uncommitted.TakeBack(state->writers.written_end());
@@ -282,9 +286,10 @@ Task<void> Writer::SettleQuietly(StatePtr state) {
 }
 
 Task<void> Writer::AllSettled(StatePtr state) {
-  const uint64_t last = core_.next_seq;
+  const uint64_t last = core_.next_seq, end = state->uncommitted.end();
   auto waits = [last](const auto& entry) { return entry.second->HasOlderThan(last); };
   while (std::ranges::any_of(state->writers, waits)) co_await state->progress.Wait();
+  state->uncommitted.Reached(end);
 }
 
 Task<void> Writer::SettleChunk(StatePtr state, uint64_t index) {
@@ -300,6 +305,11 @@ Task<void> Writer::SettleChunk(StatePtr state, uint64_t index) {
 
 Task<void> Writer::Flush(StatePtr state) {
   co_await Settle(state);
+  co_await Commit(state);
+}
+
+Task<void> Writer::FlushQuietly(StatePtr state) {
+  co_await SettleQuietly(state);
   co_await Commit(state);
 }
 
@@ -348,6 +358,8 @@ void Writer::Tick() {
     for (const ChunkWriterPtr& writer : old) Cut(state, writer, true);
     const Uncommitted& uncommitted = state->uncommitted;
     if (uncommitted.IsPending() && !uncommitted.IsUnderWay() && uncommitted.Age(now) >= core_.options.gather_age) {
+      // A program that keeps rewriting a header always has a write pending there, which would hold the size back.
+      if (StoredEnd(*state) < uncommitted.applied_end()) core_.tasks.Spawn(FlushQuietly(state));
       core_.tasks.Spawn(CommitInBackground(state));
     } else if (old.empty()) {
       Rest(state);

@@ -75,6 +75,7 @@ class Writer {
   Task<void> CommitEarly(StatePtr state);
   // Sends the file's buffered writes, waits for the replicas, and commits the new size to the metaserver.
   Task<void> Flush(StatePtr state);
+  Task<void> FlushQuietly(StatePtr state);  // the same with SettleQuietly
   // Flushes the file before a rename. If the commit of its size could be sent asynchronously, returns that commit
   // without waiting for the answer; otherwise waits and returns null. The metaserver executes such a commit before all
   // later requests, and the rename must carry the size that it sets (RenameRequest.committed_size).
@@ -137,6 +138,10 @@ class Writer {
   static void Tear(InodeState& state, const ChunkWriter& writer, const WriteOp& op, ErrorCode why);
   std::vector<WriteOpPtr> PartsOf(const WriteOp& op);
   void Credit(size_t bytes);
+  // Returns the size that a commit would report now.
+  static uint64_t StoredEnd(const InodeState& state) {
+    return state.uncommitted.StoredEnd(state.writers.FirstPendingFrom(state.attr.size));
+  }
   Task<void> CommitOnce(StatePtr state);
   pb::CommitWriteRequest RequestFor(const InodeState& state, Uncommitted::Commit& commit) const;
   void Committed(InodeState& state, const Uncommitted::Commit& commit, const pb::CommitWriteResponse& response,

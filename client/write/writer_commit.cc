@@ -91,7 +91,7 @@ pb::CommitWriteRequest Writer::RequestFor(const InodeState& state, Uncommitted::
   request.mutable_editors()->Add(state.uncommitted.editors().begin(), state.uncommitted.editors().end());
   for (auto& [index, sent] : commit.chunks) {
     ChunkWriterPtr writer = state.writers.Find(index);
-    sent.under_way = writer && writer->IsUnsettled();
+    sent.under_way |= writer && writer->IsUnsettled();
     pb::WrittenChunk* chunk = request.add_chunks();
     chunk->set_index(index);
     if (sent.applied || sent.torn) chunk->set_chunk(sent.chunk.value);
@@ -115,7 +115,7 @@ void Writer::Committed(InodeState& state, const Uncommitted::Commit& commit, con
 }
 
 Task<void> Writer::CommitOnce(StatePtr state) {
-  Uncommitted::Commit commit = state->uncommitted.Begin();
+  Uncommitted::Commit commit = state->uncommitted.Begin(StoredEnd(*state), Core::Now());
   pb::CommitWriteRequest request = RequestFor(*state, commit);
   Result<pb::CommitWriteResponse> response = Fail(ErrorCode::kSessionEnded);
   uint64_t since = core_.leases.Now(), losses = core_.session.losses();

@@ -352,7 +352,8 @@ void Writer::Applied(const StatePtr& state, ChunkWriter& writer, const WriteOpPt
   }
   if (core_.journal && !writer.IsUnsettled()) state->uncommitted.RecordSettled(writer.index);
   Retire(writer);
-  if (state->uncommitted.applied_end() > state->attr.size + kCommitBytes && !state->uncommitted.IsUnderWay()) {
+  const uint64_t due = state->attr.size + kCommitBytes;
+  if (state->uncommitted.applied_end() > due && !state->uncommitted.IsUnderWay() && StoredEnd(*state) > due) {
     core_.tasks.Spawn(CommitInBackground(state));
   }
 }

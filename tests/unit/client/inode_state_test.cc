@@ -131,6 +131,22 @@ TEST(UncommittedTest, ACommitTakesWhatIsAppliedAndLeavesWhatCameSince) {
   EXPECT_EQ(file.end(), 0u);
 }
 
+TEST(UncommittedTest, APendingWriteHoldsTheSizeBackButNotWhatASyncHasWaitedFor) {
+  Uncommitted file;
+  file.Apply(300, {});
+  file.Arrive(0, ChunkId(5), true);
+  file.Reached(200);
+  const Uncommitted::Commit part = file.Begin(100);
+  EXPECT_EQ(part.end, 200u);
+  file.End(part, false);
+  EXPECT_TRUE(file.IsPending());
+  EXPECT_TRUE(file.HasSent(0)) << "or the metaserver may clear the bytes beyond the size";
+  EXPECT_EQ(file.StoredEnd(250), 250u);
+  file.Tear(0, {});
+  EXPECT_EQ(file.Begin(250).end, 300u);
+  EXPECT_FALSE(file.IsPending());
+}
+
 // HasSent must stay true until every write sent to the chunk is committed. Once it is false, bytes beyond the end of
 // the file are taken for the leftovers of a dead client, and are cleared.
 TEST(UncommittedTest, AChunkIsSettledWhenAllThatWasSentThereIsCommitted) {

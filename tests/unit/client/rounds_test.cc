@@ -209,6 +209,30 @@ TEST_F(OverwriteRounds, ASizeIsCommittedOnlyBehindItsBytes) {
   EXPECT_TRUE(Apply());
 }
 
+// The file's first chunk leaves its write unanswered, while the second applies a later one.
+TEST(StalledChunk, TheSizeEndsBeforeItsBytesUntilTheyAreStored) {
+  FakeCluster c;
+  c.options.gather_age = 10ms;
+  c.options.write_try = 1h;
+  c.Start();
+  HandlePtr file = c.Create(O_RDWR);
+  const auto committed_size = [&] {
+    uint64_t size = 0;
+    c.server_loop.Sync([&] { size = c.meta.attrs[file->inode().value].size(); });
+    return size;
+  };
+  c.chunk[0]->SetHook(pb::WRITE_CHUNK, [&c](Request& request) { return c.held.empty() && c.Hold()(request); });
+  ASSERT_TRUE(c.Write(*file, kChunkSize - 5, "first"));
+  ASSERT_TRUE(Eventually([&] { return c.chunk[0]->Count(pb::WRITE_CHUNK) == 1; }));
+  ASSERT_TRUE(c.Write(*file, kChunkSize, "later"));
+  ASSERT_TRUE(Eventually([&] { return c.meta.Count(pb::COMMIT_WRITE) > 0; }));
+  EXPECT_LE(committed_size(), kChunkSize - 5);
+  c.server_loop.Sync([&] { c.held.at(0)->Answer(pb::WriteChunkResponse()); });
+  EXPECT_TRUE(Eventually([&] { return committed_size() == kChunkSize + 5; }));
+  c.server_loop.Sync([&] { EXPECT_TRUE((c.meta.extents[{file->inode().value, 1}].written())); });
+  EXPECT_TRUE(c.Run(c.engine->Release(std::move(file))));
+}
+
 // Tests renaming a newly written file while its commit is unanswered. The client can't predict the result of these
 // renames, so it waits for the metaserver's reply.
 class RenameRounds : public testing::Test {
