@@ -90,8 +90,25 @@ Status PrepareCache(MountOptions& options) {
   return {};
 }
 
+uint64_t NamespaceOf(const std::string& kind) {
+  struct stat st {};
+  return stat(("/proc/self/ns/" + kind).c_str(), &st) == 0 ? st.st_ino : 0;
+}
+
+// The end of a container kills all its processes at once, and a batch system does the same to a user's job. Neither
+// sends a request first, so only a close that waits can keep such a job's files.
+bool MayDieWithItsJob(const MountOptions& options) {
+  constexpr uint64_t kFirstPidNamespace = 0xEFFFFFFC, kFirstUserNamespace = 0xEFFFFFFD;  // include/linux/proc_ns.h
+  if (!options.socket.empty()) return false;  // a supervisor runs it for other containers, as in Kubernetes
+  // Each test has a pid namespace of its own, which stands for a machine.
+  const char* of_test = std::getenv("SHOAL_TEST_PID_NAMESPACE");
+  if (of_test && of_test == std::to_string(NamespaceOf("pid"))) return false;
+  return geteuid() != 0 || NamespaceOf("pid") != kFirstPidNamespace || NamespaceOf("user") != kFirstUserNamespace;
+}
+
 Result<MountOptions> Prepare(const MountOptions& given) {
   MountOptions options = given;
+  options.flush_on_close = given.flush_on_close.value_or(MayDieWithItsJob(given));
   if (options.meta.empty()) {
     return Fail(
         ErrorCode::kInvalidArgument,

@@ -29,7 +29,8 @@ constexpr std::string_view kKnown[] = {
     "exec", "sync", "async", "dirsync", "remount", "nosymfollow", "allow_suid", "allow_dev", "flush_on_close",
     "timeout", "config", "key", "fsname", "attr_timeout", "read_ahead", "entry_timeout", "negative_timeout", "log",
     "log_level", "pid_file", "http", "nofail", "_netdev", "defaults", "noauto", "user", "nodiratime", "strictatime",
-    "lazytime", "sharecache", "nosharecache", "threads", "cache_root_acl", "stable_inodes", "cache", "cache_size"};
+    "lazytime", "sharecache", "nosharecache", "threads", "cache_root_acl", "stable_inodes", "cache", "cache_size",
+    "noflush_on_close"};
 // clang-format on
 
 // Returns the error text for the unknown option `word`, suggesting a similar known option if there is one.
@@ -76,6 +77,7 @@ bool ApplyFlag(std::string_view name, MountOptions& options) {
   else if (name == "sync") options.sync = true;
   else if (name == "dirsync") options.dirsync = true;
   else if (name == "flush_on_close") options.flush_on_close = true;
+  else if (name == "noflush_on_close") options.flush_on_close = false;
   else if (name == "cache_root_acl") options.cache_root_acl = true;
   else if (name == "stable_inodes") options.stable_inodes = true;
   else if (name == "async") options.sync = false;
@@ -250,7 +252,7 @@ std::string EncodeOptions(const MountOptions& options) {
   flag("noatime", options.noatime);
   flag("sync", options.sync);
   flag("dirsync", options.dirsync);
-  flag("flush_on_close", options.flush_on_close);
+  flag("flush_on_close", options.flush_on_close == true);
   flag("stable_inodes", options.stable_inodes);
   return text;
 }

@@ -32,10 +32,11 @@ struct MountOptions {
   bool dirsync = false;              // every change of names is on the metaserver's disk when it returns
   std::string fsname;                // see SourceText
   bool sync = false;                 // every write(2) is on the disks of all replicas when it returns
-  bool flush_on_close = false;       // close(2) waits until the chunkservers have what was written
   bool cache_root_acl = false;       // the file system gets a top (attach.h)
   bool stable_inodes = false;        // a mounted snapshot shows the inode numbers of the live files
   Duration timeout = kMountTimeout;  // how long an operation waits for an absent metaserver
+  // close(2) waits until the servers have what was written. Unset: if the mount may die with its job, see RunMount.
+  std::optional<bool> flush_on_close;
   // How long the kernel may cache attributes, names and absent names that this mount holds a lease on; at most 15 s.
   double attr_timeout_seconds = 15;
   double entry_timeout_seconds = 15;

@@ -50,7 +50,7 @@ client::ClientOptions EngineOptions(const MountOptions& options) {
   engine.threads = options.threads;
   engine.cache = options.cache;
   engine.cache_size = options.cache_size;
-  engine.flush_on_close = options.flush_on_close;
+  engine.flush_on_close = options.flush_on_close == true;
   // As root, leave sequential read-ahead to the kernel; only root can raise its limit of 128 KiB. The engine then still
   // prefetches small files, which the kernel can't do.
   if (geteuid() == 0) engine.read_ahead = kSmallFileBytes;

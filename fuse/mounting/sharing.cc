@@ -47,9 +47,9 @@ std::string SharingName(const std::string& cluster, const MountOptions& options)
   const std::string names = std::filesystem::read_symlink("/proc/self/ns/mnt", ignore);
   const std::string common = fmt::format(
       "{} {} {} {} {} {} {} {} {} {} {} {} {}\n{}\n{}", names, Version(), options.allow_other.value_or(true),
-      options.sync, options.dirsync, options.flush_on_close, options.timeout.count(), options.attr_timeout_seconds,
-      options.entry_timeout_seconds, options.negative_timeout_seconds, options.read_ahead_kib, options.threads,
-      options.log_level, options.log_file, options.http);
+      options.sync, options.dirsync, options.flush_on_close == true, options.timeout.count(),
+      options.attr_timeout_seconds, options.entry_timeout_seconds, options.negative_timeout_seconds,
+      options.read_ahead_kib, options.threads, options.log_level, options.log_file, options.http);
   const std::string cache = options.cache.empty() ? "" : fmt::format("\n{} {}", options.cache_size, options.cache);
   return fmt::format("shoal/mounts/{}/{:016x}", cluster, Checksum(common + cache));
 }

@@ -109,6 +109,8 @@ def save_logs(scratch: str, results: pathlib.Path) -> None:
 def run(row: table.Row, command: list[str], scratch: str, is_inside: bool) -> int:
     if is_inside:
         furnish(row, scratch)
+    # A mount that the test makes counts as root's on a machine, not as a container's: see fuse/mount.cc.
+    os.environ["SHOAL_TEST_PID_NAMESPACE"] = str(os.stat("/proc/self/ns/pid").st_ino)
     status = run_as_init([*without_privileges(row), *command]) if is_inside else subprocess.call(command)
     if status < 0:
         print(f"ended by {signal.Signals(-status).name}", flush=True)

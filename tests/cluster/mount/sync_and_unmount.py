@@ -351,6 +351,22 @@ class Mounted(unittest.TestCase):
         self.assertEqual(other.stat().st_dev, self.at.stat().st_dev)
         self.kill_under_umount()
 
+    def test_a_container_that_ends_with_its_mount_keeps_its_files(self) -> None:
+        (self.top / "results").write_bytes(data := DATA * 20)
+        script = f'"$0" mount "$1" -o log={self.top}/log && echo && read && cp {self.top}/results "$1"'
+        container = ["unshare", "--pid", "--fork", "--mount-proc"]
+        command = [*container, "bash", "-c", script, str(PROGRAMS / "shoal"), str(self.at)]
+        pipe = subprocess.PIPE
+        with subprocess.Popen(command, env=self.cluster.environment, stdin=pipe, stdout=pipe) as job:
+            assert job.stdin and job.stdout
+            self.assertEqual(job.stdout.readline(), b"\n")
+            with self.cluster.frozen("chunkserver-1"):
+                job.stdin.write(b"\n")
+                job.stdin.close()
+                self.assertFalse(holds_within(1, lambda: job.poll() is not None), "close has not waited")
+        self.assertEqual(job.returncode, 0)
+        self.assertTrue(self.cluster.read("shoal:/results") == data)
+
     def test_shoal_umount_finds_a_mount_that_was_moved_onto_a_newer_one(self) -> None:
         for name in ("first", "second"):
             (self.at / name).mkdir()

@@ -190,7 +190,7 @@ TEST(EncodedOptions, ReachAnotherProgram) {
   const Result<MountOptions> decoded = DecodeOptions(EncodeOptions(options) + "of_a_later_version=1");
   ASSERT_TRUE(decoded);
   EXPECT_EQ(EncodeOptions(*decoded), EncodeOptions(options));
-  EXPECT_TRUE(decoded->sync && decoded->dirsync && decoded->flush_on_close);
+  EXPECT_TRUE(decoded->sync && decoded->dirsync && decoded->flush_on_close == true);
 }
 
 }  // namespace

@@ -176,8 +176,8 @@ Result<bool> StartMount(const Layout& layout) {
     rename(layout.PidPath("mount").c_str(), layout.PidPath(kOldMount + std::to_string(*pid)).c_str());
   }
   const auto status =
-      RunToReady({Program("shoal"), "mount", "--config", layout.ClientConfigPath(), "-ocache_root_acl", "--pid-file",
-                  layout.PidPath("mount"), "--log-file", layout.LogPath("mount"), layout.mount},
+      RunToReady({Program("shoal"), "mount", "--config", layout.ClientConfigPath(), "-ocache_root_acl,noflush_on_close",
+                  "--pid-file", layout.PidPath("mount"), "--log-file", layout.LogPath("mount"), layout.mount},
                  120s, "the mount", layout.LogPath("mount"));
   if (!status)
     return Fail(status.error().code, fmt::format("{} (log: {})", status.error().message, layout.LogPath("mount")));
