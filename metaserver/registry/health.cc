@@ -40,7 +40,7 @@ void ClusterHealth::AddServer(const Chunkservers& servers, const ServerEntry& en
                               .host = entry.Domain(),
                               .presence = servers.PresenceOf(entry.id.value, now),
                               .in_maintenance = servers.InMaintenance(entry),
-                              .draining = entry.marks.draining,
+                              .draining = entry.IsEmptied(),
                               .failed_disk = entry.HasFailedDisk(),
                               .suspects = entry.suspects() > 0,
                               .dependable = servers.IsDependable(entry.id.value)};

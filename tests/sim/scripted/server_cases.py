@@ -184,6 +184,14 @@ def test_a_rack_whose_disks_are_drained_makes_no_chunk_misplaced() -> None:
     stage.must("fsck")
 
 
+def test_a_copy_on_a_drained_disk_does_not_make_a_stop_safe() -> None:
+    stage = Stage(3)
+    stage.write()
+    stage.must("safe-to-stop", "chunkserver-2")
+    stage.must("drain", f"chunkserver-1:{stage.disks['chunkserver-1'].path}")
+    assert stage.shoal("safe-to-stop", "chunkserver-2").returncode == 1
+
+
 def test_why_has_a_reason_for_each_chunk_of_a_slow_drain() -> None:
     stage, paths = Stage(4), [f"/{number}" for number in range(40)]
     for path in paths:
