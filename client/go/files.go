@@ -17,7 +17,7 @@ import (
 // The buffer size of WriteTo and ReadFrom. It is large because each read or write may cross the network.
 const pieceSize = 1 << 20
 
-// File is an open file or directory. Each call enters the C library, so use bufio for small reads and writes.
+// File is an open file or directory. Each write waits for the servers, so use io.Copy, or bufio with a large buffer.
 type File struct {
 	fs        *FS // supplies the calls' context, and keeps the connection from being finalized
 	name      string
@@ -155,6 +155,17 @@ func (f *File) syncIfAsked() error {
 	return f.Sync()
 }
 
+// stored takes the result of a buffered write, and waits until the servers have the bytes. Go runs no library code at
+// exit, so nothing else would send them.
+func (f *File) stored(size int, err error) (int, error) {
+	if size > 0 && f.fs.waits {
+		if flushed := f.Flush(); err == nil {
+			err = flushed
+		}
+	}
+	return size, err
+}
+
 const errNegative = invalid("the offset is negative")
 
 // ReadAt reads from an offset; fewer bytes, and io.EOF, only at the end of the file.
@@ -188,7 +199,7 @@ func (f *File) Read(bytes []byte) (int, error) {
 	return size, err
 }
 
-// WriteTo writes the rest of the file to `to`; io.Copy uses it.
+// WriteTo writes the rest of the file to `to`; io.Copy uses it. If `to` is a File, its ReadFrom does the work.
 func (f *File) WriteTo(to io.Writer) (int64, error) {
 	return io.CopyBuffer(to, struct{ io.Reader }{f}, make([]byte, pieceSize))
 }
@@ -205,7 +216,7 @@ func (f *File) WriteAt(bytes []byte, offset int64) (int, error) {
 	case len(bytes) == 0:
 		return 0, f.check("write")
 	}
-	return f.pwrite(bytes, offset)
+	return f.stored(f.pwrite(bytes, offset))
 }
 
 // Append writes a record of up to 16 MiB at the end of the file, and returns its offset. It is atomic even if other
@@ -231,7 +242,13 @@ func (f *File) Append(bytes []byte) (int64, error) {
 }
 
 // Write writes at the current offset. With O_APPEND it writes at the end, atomically for up to 16 MiB.
-func (f *File) Write(bytes []byte) (int, error) {
+func (f *File) Write(bytes []byte) (int, error) { return f.stored(buffered{f}.Write(bytes)) }
+
+// buffered writes like its File, but leaves the bytes in the library's buffer.
+type buffered struct{ file *File }
+
+func (b buffered) Write(bytes []byte) (int, error) {
+	f := b.file
 	if f == nil {
 		return 0, fs.ErrInvalid
 	}
@@ -272,9 +289,11 @@ func (f *File) size() (int64, error) {
 	return info.Size(), nil
 }
 
-// ReadFrom writes all that `from` has; io.Copy uses it.
+// ReadFrom writes all that `from` has, and waits for the servers only at the end; io.Copy uses it.
 func (f *File) ReadFrom(from io.Reader) (int64, error) {
-	return io.CopyBuffer(struct{ io.Writer }{f}, struct{ io.Reader }{from}, make([]byte, pieceSize))
+	size, err := io.CopyBuffer(buffered{f}, struct{ io.Reader }{from}, make([]byte, pieceSize))
+	_, err = f.stored(int(min(size, 1)), err)
+	return size, err
 }
 
 // The further values of `whence` that Linux has.
@@ -354,7 +373,7 @@ func (f *File) Truncate(size int64) error {
 }
 
 // Flush returns once the file's buffered writes have reached the servers, so that they survive the death of this
-// process.
+// process. It is needed only if the option "flush_on_close" is 0.
 func (f *File) Flush() error {
 	return f.on("flush", func(file *C.shoal_file) (bool, error) {
 		r, errno := C.shoal_flush(file)

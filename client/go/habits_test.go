@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"reflect"
 	"runtime"
 	"strings"
@@ -50,6 +51,34 @@ func TestNamesAreKeptAsGiven(t *testing.T) {
 	expect(t, text(t, sub, "f"), ".cache/f")
 	must(t, files.RemoveAll(".cache"))
 	expect(t, text(t, files, "cache/f"), "cache/f")
+}
+
+// The test runs itself as a program that writes in one way, and exits without closing the file.
+func TestWritesOutliveTheProcess(t *testing.T) {
+	ways := map[string]func(*File){
+		"Write":   func(file *File) { file.Write([]byte("done")) },
+		"WriteAt": func(file *File) { file.WriteAt([]byte("done"), 0) },
+		"Copy":    func(file *File) { io.Copy(file, struct{ io.Reader }{strings.NewReader("done")}) },
+	}
+	needCluster(t)
+	files, err := Connect(nil)
+	must(t, err)
+	defer files.Close()
+	if way := os.Getenv("WAY_TO_WRITE"); way != "" {
+		file, err := files.Create("left-by-" + way)
+		must(t, err)
+		ways[way](file)
+		syscall.Exit(0)
+	}
+	for way := range ways {
+		program := exec.Command(os.Args[0], "-test.run="+t.Name())
+		program.Env = append(os.Environ(), "WAY_TO_WRITE="+way)
+		must(t, program.Run())
+	}
+	for way := range ways {
+		expect(t, text(t, files, "left-by-"+way), "done")
+		must(t, files.Remove("left-by-"+way))
+	}
 }
 
 func TestOtherNamesChangeNothing(t *testing.T) {

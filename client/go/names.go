@@ -73,7 +73,7 @@ func (f *FS) WriteFile(name string, data []byte, mode fs.FileMode) error {
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(data)
+	_, err = buffered{file}.Write(data)
 	if closed := file.Close(); err == nil {
 		err = closed
 	}

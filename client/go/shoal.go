@@ -8,9 +8,9 @@
 // leading slash, and "." is the root; they need not be UTF-8. Errors about files are *fs.PathError or *os.LinkError.
 // Test them with errors.Is (fs.ErrNotExist, syscall.ENOSPC and so on), or with os.IsNotExist and its siblings.
 //
-// All objects are safe for concurrent use. Writes are buffered in this process for at most a second. They can be lost
-// with the process until Flush, Sync or Close has returned (but see the option "flush_on_close"), and survive a power
-// cut of the cluster after Sync.
+// All objects are safe for concurrent use. A write returns when the servers have the bytes, so they outlive this
+// process, and they survive a power cut of the cluster after Sync. With the option "flush_on_close" set to 0, neither
+// writes nor Close wait: the bytes can then be lost with the process until Flush or Sync has returned.
 package shoal
 
 /*
@@ -24,6 +24,7 @@ import (
 	"context"
 	"io/fs"
 	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 	"unsafe"
@@ -45,6 +46,15 @@ type connection struct {
 	mutex sync.RWMutex
 	fs    *C.shoal_fs    // nil: closed
 	calls sync.WaitGroup // counts the running calls that use fs
+	waits bool           // a write returns only when the servers have the bytes
+}
+
+// waits returns the value of "flush_on_close", which the library has checked, or `usual` if it is not given.
+func (o Options) waits(usual bool) bool {
+	if given, err := strconv.ParseBool(o["flush_on_close"]); err == nil {
+		return given
+	}
+	return usual
 }
 
 func (o Options) toC() (*C.shoal_options, error) {
@@ -81,7 +91,7 @@ func ConnectContext(ctx context.Context, options Options) (*FS, error) {
 		return nil, err
 	}
 	defer C.shoal_options_free(made)
-	c := &connection{}
+	c := &connection{waits: options.waits(true)}
 	err = call(ctx, func() (bool, error) {
 		var errno error
 		c.fs, errno = C.shoal_connect(made)
@@ -102,7 +112,7 @@ func (f *FS) Share(options Options) (*FS, error) {
 		return nil, err
 	}
 	defer C.shoal_options_free(made)
-	shared := &connection{}
+	shared := &connection{waits: options.waits(f.waits)}
 	err = f.use(func(fs *C.shoal_fs) (bool, error) {
 		var errno error
 		shared.fs, errno = C.shoal_share(fs, made)

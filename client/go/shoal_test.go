@@ -17,13 +17,18 @@ import (
 	"time"
 )
 
-// connect returns an FS rooted at a new, empty directory in the cluster that SHOAL_CONFIG names. The directory is
-// removed when the test ends.
-func connect(t *testing.T) *FS {
+func needCluster(t *testing.T) {
 	t.Helper()
 	if os.Getenv("SHOAL_CONFIG") == "" {
 		t.Skip("these tests need a cluster: tests/contracts/run BUILD go starts one")
 	}
+}
+
+// connect returns an FS rooted at a new, empty directory in the cluster that SHOAL_CONFIG names. The directory is
+// removed when the test ends.
+func connect(t *testing.T) *FS {
+	t.Helper()
+	needCluster(t)
 	all, err := Connect(Options{"name": "go test", "timeout": "60"})
 	must(t, err)
 	name := fmt.Sprintf("%s-%d", base(t.Name()), time.Now().UnixNano())

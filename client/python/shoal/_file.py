@@ -29,6 +29,7 @@ class RawFile(io.RawIOBase):
         super().__init__()
         self._file: Optional[Handle] = None
         self._closing = False  # the buffered wrapper is closing, so flush() can leave the waiting to close()
+        self._waits = False  # write() returns only when the servers have the bytes, as no buffered wrapper flushes them
         self._flags = flags
         self._position = 0
         self._moving = threading.RLock()  # guards the position; a signal handler may run while it is held
@@ -132,7 +133,7 @@ class RawFile(io.RawIOBase):
             if memory.size:
                 self._call(lib.pwrite, memory.address, memory.size, self._position)
                 self._position = self.size if self._flags & os.O_APPEND else self._position + memory.size
-            if _exit.begun:
+            if self._waits or _exit.begun:
                 self._write_out()
             return int(memory.size)
 
@@ -143,7 +144,7 @@ class RawFile(io.RawIOBase):
             self._call(lib.flush)
 
     def _write_out(self) -> None:
-        """Flushes the file when the process exits."""
+        """Flushes the file after an unbuffered write, and when the process exits."""
         file = self._file
         if file is not None and self.fs._fs is not None:  # if it is disconnected, that has flushed the file
             self._naming(lib.flush, file)

@@ -208,8 +208,11 @@ class FileSystem(Areas):
             del fs
             ended()
 
+    def _waits(self) -> bool:
+        return str(self._options.get("flush_on_close", 1)) not in ("0", "false", "False")
+
     def _closed_file(self) -> None:
-        if str(self._options.get("flush_on_close", 1)) in ("0", "false", "False"):
+        if not self._waits():
             self._behind = True
             _exit.remember(self)
 
@@ -263,6 +266,7 @@ class FileSystem(Areas):
         if kind == "a":
             raw.seek(0, os.SEEK_END)
         if buffering == 0:
+            raw._waits = self._waits()
             return raw
         size = buffering if buffering > 1 else BUFFER
         wrapper: Any = Updater if "+" in mode else Reader if kind == "r" else Writer

@@ -45,7 +45,7 @@ class _Deferred:
             error.filename = path
             raise
         pending.add(self._name)
-        raw.name = path
+        raw.name, raw._waits = path, False
         super().__init__(raw, size)  # type: ignore[call-arg]  # of the buffer that this is mixed with
 
     def close(self) -> None:

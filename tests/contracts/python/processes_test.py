@@ -15,16 +15,17 @@ import pytest
 import shoal
 from shoal._library import Handle
 
-WRITES = {  # programs that write and flush, but never close the file
+WRITES = {  # programs that write, and flush any buffer, but never close the file
     "text": "f = files.open(path, 'w'); f.write('bytes'); f.flush()",
     "buffer": "f = files.open(path, 'wb'); f.write(b'bytes'); f.flush()",
     "update": "f = files.open(path, 'a+b'); f.write(b'bytes'); f.flush()",
-    "raw": "f = files.open(path, 'wb', 0); f.write(b'bytes'); f.flush()",
+    "raw": "f = files.open(path, 'wb', 0); f.write(b'bytes')",
+    "flushed": "f = shoal.FileSystem(flush_on_close=False).open(path, 'wb', 0); f.write(b'bytes'); f.flush()",
     "lines": "f = files.open(path, 'w', 1); f.write('bytes\\n')",
     "fsspec": "import fsspec; f = fsspec.filesystem('shoal').open(path, 'w'); f.write('bytes'); f.flush()",
 }
 UNFLUSHED = {
-    "raw": "f = files.open(path, 'wb', 0); f.write(b'bytes')",
+    "raw": "f = shoal.FileSystem(flush_on_close=False).open(path, 'wb', 0); f.write(b'bytes')",
     "closed": "f = shoal.FileSystem(flush_on_close=False); g = f.open(path, 'w'); g.write('bytes'); g.close()",
 }
 ENDS = {

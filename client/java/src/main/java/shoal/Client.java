@@ -101,6 +101,11 @@ public final class Client implements AutoCloseable {
         return connection.cluster();
     }
 
+    /** Returns whether closing a file, and writing to a channel, wait until the servers have the bytes. */
+    boolean waits() {
+        return !Set.of("0", "false", "False").contains(options.getOrDefault("flush_on_close", "1"));
+    }
+
     // ---- files ----
 
     /** Opens a file. Only {@link StandardOpenOption} values are considered. `mode` is the permissions of a new file. */

@@ -23,6 +23,7 @@ import java.util.Set;
 /**
  * An open file with a position. Interrupting a thread that waits ends the wait with InterruptedIOException, or with
  * FileLockInterruptionException if it waits for a lock. Unlike with a local file, the interrupt doesn't close the file.
+ * A write returns when the servers have the bytes, unless the option flush_on_close is off.
  */
 final class ClusterChannel extends FileChannel {
     private static final int PIECE = 1 << 20; // bytes that transferTo and transferFrom copy at a time
@@ -33,10 +34,12 @@ final class ClusterChannel extends FileChannel {
     private final boolean writes;
     private final boolean appends;
     private final boolean syncs;
+    private final boolean waits;
     private long position;
 
-    private ClusterChannel(OpenFile file, Set<? extends OpenOption> options) {
+    private ClusterChannel(OpenFile file, Set<? extends OpenOption> options, boolean waits) {
         this.file = file;
+        this.waits = waits;
         appends = options.contains(StandardOpenOption.APPEND);
         writes = appends || options.contains(StandardOpenOption.WRITE);
         reads = !writes || options.contains(StandardOpenOption.READ);
@@ -77,7 +80,7 @@ final class ClusterChannel extends FileChannel {
         if (deletes) {
             removeName(client, path, file);
         }
-        return new ClusterChannel(file, options);
+        return new ClusterChannel(file, options, client.waits());
     }
 
     /**
@@ -147,14 +150,22 @@ final class ClusterChannel extends FileChannel {
 
     @Override
     public synchronized int write(ByteBuffer from) throws IOException {
-        needWrite();
-        int size = from.remaining();
-        file.write(from, position);
-        position += size;
-        if (syncs) {
-            file.sync(true);
-        }
+        int size = put(from);
+        flush();
         return size;
+    }
+
+    /** Writes like {@link #write(ByteBuffer)}, but may leave the bytes in the library's buffer until {@link #flush}. */
+    synchronized int put(ByteBuffer from) throws IOException {
+        int size = put(from, position);
+        position += size;
+        return size;
+    }
+
+    void flush() throws IOException {
+        if (waits) {
+            file.flush();
+        }
     }
 
     @Override
@@ -187,8 +198,9 @@ final class ClusterChannel extends FileChannel {
         }
         long sum = 0;
         for (ByteBuffer buffer : all) {
-            sum += write(buffer);
+            sum += put(buffer);
         }
+        flush();
         return sum;
     }
 
@@ -218,6 +230,12 @@ final class ClusterChannel extends FileChannel {
     @Override
     public int write(ByteBuffer from, long offset) throws IOException {
         needPositive(offset, "the position");
+        int size = put(from, offset);
+        flush();
+        return size;
+    }
+
+    private int put(ByteBuffer from, long offset) throws IOException {
         needWrite();
         int size = from.remaining();
         file.write(from, offset);
@@ -275,12 +293,15 @@ final class ClusterChannel extends FileChannel {
             int size = buffer.limit();
             int written = 0;
             for (int last = 1; last > 0 && buffer.hasRemaining(); written += last) {
-                last = to.write(buffer);
+                last = to instanceof ClusterChannel ours ? ours.put(buffer) : to.write(buffer);
             }
             done += written;
             if (written < size) {
                 break; // the target channel accepts no more for now
             }
+        }
+        if (to instanceof ClusterChannel ours) {
+            ours.flush();
         }
         return done;
     }
@@ -304,8 +325,9 @@ final class ClusterChannel extends FileChannel {
         long done = 0;
         // Write each batch before reading the next, so that no bytes are left unwritten if that read blocks or fails.
         while (done < count && from.read(buffer.clear().limit((int) Math.min(count - done, PIECE))) > 0) {
-            done += write(buffer.flip(), offset + done);
+            done += put(buffer.flip(), offset + done);
         }
+        flush();
         return done;
     }
 

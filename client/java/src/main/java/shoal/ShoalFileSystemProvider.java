@@ -1,6 +1,7 @@
 package shoal;
 
 import java.io.IOException;
+import java.io.OutputStream;
 import java.net.URI;
 import java.nio.channels.FileChannel;
 import java.nio.channels.SeekableByteChannel;
@@ -18,6 +19,7 @@ import java.nio.file.OpenOption;
 import java.nio.file.Path;
 import java.nio.file.ProviderMismatchException;
 import java.nio.file.StandardCopyOption;
+import java.nio.file.StandardOpenOption;
 import java.nio.file.attribute.BasicFileAttributes;
 import java.nio.file.attribute.FileAttribute;
 import java.nio.file.attribute.FileAttributeView;
@@ -26,6 +28,7 @@ import java.nio.file.attribute.UserDefinedFileAttributeView;
 import java.nio.file.spi.FileSystemProvider;
 import java.util.Arrays;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.Map;
 import java.util.Set;
 
@@ -144,6 +147,17 @@ public final class ShoalFileSystemProvider extends FileSystemProvider {
     public FileChannel newFileChannel(Path path, Set<? extends OpenOption> options, FileAttribute<?>... attributes)
             throws IOException {
         return ClusterChannel.open(client(path), name(path), options, AttributeNames.mode(0666, attributes));
+    }
+
+    @Override
+    public OutputStream newOutputStream(Path path, OpenOption... options) throws IOException {
+        Set<OpenOption> all = new HashSet<>(options.length > 0 ? Arrays.asList(options)
+                : Set.of(StandardOpenOption.CREATE, StandardOpenOption.TRUNCATE_EXISTING));
+        if (all.contains(StandardOpenOption.READ) || !BufferedOutput.isWanted()) {
+            return super.newOutputStream(path, options);
+        }
+        all.add(StandardOpenOption.WRITE);
+        return new BufferedOutput((ClusterChannel) newFileChannel(path, all));
     }
 
     @Override

@@ -40,6 +40,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
+import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.BeforeEach;
@@ -407,6 +408,28 @@ public class FilesTest {
         assertEquals("written", Files.readString(file));
     }
 
+    @Test
+    public void writesOutliveAKilledProgram() throws Exception {
+        assertEquals(0, program(Halter.class, home).inheritIO().start().waitFor());
+        for (String name : new String[] {"channel", "stream", "writer"}) {
+            assertEquals("written", Files.readString(home.resolve(name)), name);
+        }
+    }
+
+    /** A program that writes in each way, and ends without closing its files or running any shutdown hook. */
+    public static final class Halter {
+        private Halter() {}
+
+        public static void main(String[] arguments) throws IOException {
+            Path folder = Path.of(URI.create(arguments[0]));
+            byte[] bytes = "written".getBytes(StandardCharsets.US_ASCII);
+            Files.newByteChannel(folder.resolve("channel"), CREATE, WRITE).write(ByteBuffer.wrap(bytes));
+            Files.newOutputStream(folder.resolve("stream")).write(bytes);
+            Files.newBufferedWriter(folder.resolve("writer")).append("written").flush();
+            Runtime.getRuntime().halt(0);
+        }
+    }
+
     /**
      * A program that writes a file and exits without closing it, while one of its threads keeps making calls and
      * another waits for an unreachable server.
@@ -427,7 +450,8 @@ public class FilesTest {
             Thread waiting = new Thread(() -> Path.of(absent));
             waiting.setDaemon(true);
             waiting.start();
-            Files.newByteChannel(file, CREATE, WRITE).write(ByteBuffer.wrap("written".getBytes(StandardCharsets.US_ASCII)));
+            Client.of(file).open(file.toString(), Set.of(CREATE, WRITE), 0644)
+                    .write(ByteBuffer.wrap("written".getBytes(StandardCharsets.US_ASCII)), 0);
             System.exit(0);
         }
     }
