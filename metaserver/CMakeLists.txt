@@ -28,7 +28,7 @@ add_library(shoal_metaserver STATIC
   areas/snapshot_ops.cc areas/snapshot_reaper.cc areas/snapshot_schedule.cc areas/trash_expiry.cc areas/trash_ops.cc
   areas/undelete.cc areas/restore_directory.cc areas/feed_settings.cc areas/owner_ops.cc areas/retention.cc
   feed/expiry.cc feed/page.cc feed/past_names.cc feed/reader.cc feed/recorder.cc feed/service.cc feed/writers.cc
-  placement/part_placement.cc placement/placement.cc placement/placer.cc
+  placement/judge.cc placement/part_placement.cc placement/placement.cc placement/placer.cc
   registry/choices.cc registry/chunkservers.cc registry/copy_targets.cc registry/damage.cc registry/disk_reports.cc
   registry/health.cc registry/impairment.cc registry/reach.cc registry/registry.cc registry/room.cc
   registry/disk_sums.cc registry/room_totals.cc registry/server_picker.cc registry/server_watch.cc
@@ -36,8 +36,8 @@ add_library(shoal_metaserver STATIC
   chunks/chunk_settings.cc chunks/kept.cc chunks/load_watch.cc
   chunks/records.cc chunks/retired.cc chunks/turn.cc chunks/writers.cc
   recovery/bad_replicas.cc recovery/builder.cc recovery/converter.cc recovery/converter_freeze.cc recovery/recovery.cc
-  recovery/recovery_commit.cc recovery/recovery_freeze.cc recovery/recovery_retired.cc recovery/recovery_source.cc recovery/replica_copy.cc
-  recovery/roll_call.cc
+  recovery/recovery_commit.cc recovery/recovery_freeze.cc recovery/recovery_retired.cc recovery/recovery_source.cc
+  recovery/recovery_verdict.cc recovery/replica_copy.cc
   transfers/part_repair.cc transfers/part_repair_rebuild.cc transfers/part_repair_recheck.cc transfers/recall.cc
   transfers/repair.cc transfers/set_copies.cc transfers/set_copies_fit.cc transfers/set_copies_mark.cc
   transfers/repair_feed.cc transfers/surplus.cc

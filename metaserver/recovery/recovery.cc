@@ -309,11 +309,10 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
 
 // Decides which replicas stay, and brings them to the new version.
 Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
-  CO_TRY_ASSIGN(const RollCall call, ChooseMembers(request->chunk, plan));
-  plan->doubtful = call.doubtful;
-  plan->await_others = call.await_others;
-  plan->refuse_torn = call.refuse_torn;
-  if (call.verdict == RollCall::Verdict::kPlaceAnew) {
+  CO_TRY_ASSIGN(const CopyVerdict verdict, ChooseMembers(request->chunk, plan));
+  plan->doubtful = verdict.doubtful;
+  plan->mismatch = verdict.mismatch;
+  if (verdict.outcome == CopyVerdict::Outcome::kPlaceAnew) {
     // No replica has any data, so record that writes may be lost. That makes clients read back their unsynced writes,
     // so skip it if the only writer has crashed without any acknowledged write.
     if (!request->interrupted || plan->record.writers_size() > 1) NoteDoubt(request->chunk);
@@ -323,22 +322,22 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
   const bool away = std::ranges::any_of(plan->members, [this](const Member& m) {
     return servers_.IsDead(m.replica.server()) && !servers_.IsGone(m.replica.server());
   });
-  Member* source = &plan->members[call.source];
+  Member* source = &plan->members[verdict.source];
   if (request->extra) {
     Member extra;
     extra.replica.set_server(request->extra_server);
     extra.replica.set_instance(request->extra.value);
     extra.frozen.set_exists(true);
     plan->members.push_back(std::move(extra));
-    source = &plan->members[call.source];
+    source = &plan->members[verdict.source];
   }
   if (source->frozen.version() <= VersionFloor(life_)) plan->restored_version = source->frozen.version();
   ChooseTrust(request->chunk, *source, away, plan);
   if (plan->doubtful) NoteDoubt(request->chunk);
-  plan->from_suspect = source->frozen.suspect();
+  plan->from_suspect = IsSuspect(source->holds);
   CO_TRY_ASSIGN(source, co_await RaiseSource(plan, request, source));
   missing_blocks_.erase(request->chunk);
-  if (call.may_be_old) NoteOldSource(request->chunk, InodeId(plan->record.inode()), *source);
+  if (verdict.may_be_old) NoteOldSource(request->chunk, InodeId(plan->record.inode()), *source);
   TaskGroup group(background_.loop());
   for (Member& m : plan->members) {
     if (!m.left_out && &m != source) group.Spawn(RaiseOne(plan, request->chunk, &m, source));
@@ -401,10 +400,10 @@ Task<void> Recovery::CopyTo(const Plan* plan, ChunkId chunk, Member* member, con
 // nowhere. Such replicas are trusted only after an earlier recovery has failed to find the blocks on the others.
 void Recovery::ChooseTrust(ChunkId chunk, const Member& source, bool away, Plan* plan) const {
   const bool killed = std::ranges::any_of(
-      plan->members, [&](const Member& m) { return &m != &source && !m.left_out && m.frozen.exists() && m.killed(); });
+      plan->members, [&](const Member& m) { return &m != &source && !m.left_out && m.holds == Holds::kCached; });
   plan->trusting = killed && missing_blocks_.contains(chunk);
   plan->doubtful |= plan->trusting;
-  plan->accept_lost = !away && (!killed || plan->trusting || source.frozen.in_doubt());
+  plan->accept_lost = !away && (!killed || plan->trusting || IsInDoubt(source.holds));
 }
 
 void Recovery::FillOthers(const Plan& plan, const Member& member, const Member* source,
@@ -413,8 +412,8 @@ void Recovery::FillOthers(const Plan& plan, const Member& member, const Member* 
   enum Trust { kCertain, kKilled, kRebooted, kBad };
   auto trust = [](const Member& m) {
     // Rank bad and possibly outdated replicas last. A block from them is used only if it is exactly the missing one.
-    if (m.outcome == Outcome::kBad || m.frozen.suspect()) return kBad;
-    return !m.frozen.in_doubt() ? kCertain : m.killed() ? kKilled : kRebooted;
+    if (m.outcome == Outcome::kBad || IsSuspect(m.holds)) return kBad;
+    return m.holds == Holds::kAll ? kCertain : m.holds == Holds::kCached ? kKilled : kRebooted;
   };
   for (Trust class_of : {kCertain, kKilled, kRebooted, kBad}) {
     for (const Member& m : plan.members) {
@@ -428,7 +427,7 @@ void Recovery::FillOthers(const Plan& plan, const Member& member, const Member* 
       other->set_address(entry->address);
       // If `member` may itself have lost unsynced writes, the other replicas in that state are no worse, and count as
       // reliable too.
-      sure += class_of == kCertain || (class_of != kBad && member.frozen.in_doubt()) ||
+      sure += class_of == kCertain || (class_of != kBad && IsInDoubt(member.holds)) ||
               (class_of == kKilled && plan.trusting);
     }
   }
@@ -462,11 +461,11 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
     request.mutable_lost_blocks()->Add(plan->lost.begin(), plan->lost.end());
   }
   request.set_accept_lost(plan->accept_lost);
-  request.set_await_others(plan->await_others);
+  request.set_await_others(plan->mismatch == CopyVerdict::Mismatch::kAwaitWitness);
   FillOthers(*plan, *member, source, &request);
   FillRetired(*plan, &request);
   request.set_verify(!plan->record.lost_blocks().empty() || member->retired);
-  request.set_table_is_current(member->verified() || plan->refuse_torn);
+  request.set_table_is_current(member->verified() || plan->mismatch == CopyVerdict::Mismatch::kRefuse);
   request.set_want_digest(first);
   request.set_order(plan->order);
   request.set_lease(plan->lease);

@@ -9,9 +9,9 @@
 #include "common/proto/control.pb.h"
 #include "metaserver/chunks/context.h"
 #include "metaserver/db/options.h"
+#include "metaserver/placement/judge.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/recovery/converter.h"
-#include "metaserver/recovery/roll_call.h"
 #include "metaserver/txn/driver.h"
 #include "metaserver/txn/file_system.h"
 #include "metaserver/txn/turnstile.h"
@@ -38,7 +38,7 @@ struct RecoveryRequest {
   // data, that client has lost nothing.
   bool interrupted = false;
   InstanceId recall;  // a replica removed from the chunk but not deleted yet; rejoins if up to date
-  // Let outdated and removed replicas take part, even though the latest writes may then be lost (see CallRoll).
+  // Let outdated and removed replicas take part, even though the latest writes may then be lost (see JudgeCopies).
   bool accept_old = false;
   // Batch the requests to chunkservers with those of other chunks, until somebody waits for this chunk.
   bool batched = false;
@@ -49,8 +49,8 @@ struct RecoveryRequest {
 RecoveryRequest RecoveryOfInDoubt(const pb::ReplicaReport& replica);
 
 // Makes a chunk's replicas equal under a new version. A recovery durably records the next version, and stops writes on
-// all replicas. CallRoll then chooses the source replica and those to exclude. The others copy the blocks in which they
-// differ from the source, and store the new version. The new record is durable when Recover returns.
+// all replicas. JudgeCopies then chooses the source replica and those to exclude. The others copy the blocks in which
+// they differ from the source, and store the new version. The new record is durable when Recover returns.
 //
 // A replica is also excluded if the request names it as `bad`, if it has no room for the copied blocks, or, with
 // `no_space`, if its disk is full and min-copies others remain. The last good replica is never excluded. The recovery
@@ -118,6 +118,7 @@ class Recovery : ChunkContext {
     pb::ReplicaRecord replica;
     Outcome outcome = Outcome::kNone;
     pb::FreezeReplicaResponse frozen;
+    Holds holds = Holds::kAll;  // what the answer and the chunk's record show together, if the replica exists
     bool raised = false;
     bool left_out = false;
     bool retired = false;  // the replica was removed from the chunk; it rejoins only if it gets the new version
@@ -125,9 +126,6 @@ class Recovery : ChunkContext {
     Error error;
     // Returns whether the replica missed a recovery, but has the same checksums as the replicas that took part.
     bool verified() const { return Lags(replica) && replica.digest() && frozen.digest() == replica.digest(); }
-    // Returns whether the server's process stopped uncleanly but its machine did not reboot. The replica then has its
-    // unsynced writes, unless the disk alone lost power.
-    bool killed() const { return frozen.in_doubt() && !frozen.rebooted() && !frozen.suspect(); }
   };
   struct Plan {
     bool done = false;
@@ -148,10 +146,9 @@ class Recovery : ChunkContext {
     uint32_t restored_version = 0;   // the source replica's version, if it predates a metadata restore
     InstanceId outdated;             // a removed replica that was to rejoin, but may be an old copy
     bool doubtful = false;           // unsynced writes may have been lost
-    bool await_others = false;       // wait for an absent replica before judging a block that fails its checksum
-    bool refuse_torn = false;        // treat a block that fails its checksum as corrupt, not as half-written
     bool from_suspect = false;       // the source replica may be an old copy
     bool trusting = false;           // take blocks that nobody else has from replicas whose server was killed
+    CopyVerdict::Mismatch mismatch = CopyVerdict::Mismatch::kAccept;
     SteadyTime deadline;
     Run* run = nullptr;
   };
@@ -186,9 +183,12 @@ class Recovery : ChunkContext {
   void JudgeAge(const pb::ChunkRecord& record, Member* member) const;
   Task<void> FreezeOne(const Plan* plan, ChunkId chunk, Member* member);
   Task<void> AwaitVerdicts(const Plan* plan);
-  MemberFacts FactsOf(const Plan& plan, const Member& member) const;
+
+  // Defined in recovery_verdict.cc.
+  Copy::Presence PresenceOf(const Plan& plan, const Member& member) const;
+  Copy Describe(const Plan& plan, const Member& member) const;
   // Decides which replicas stay, and marks the others as `left_out`. Fails if the recovery can't proceed now.
-  Result<RollCall> ChooseMembers(ChunkId chunk, Plan* plan) const;
+  Result<CopyVerdict> ChooseMembers(ChunkId chunk, Plan* plan) const;
 
   // Defined in recovery_retired.cc.
   std::vector<Member> RetiredMembers(const RecoveryRequest& request, const pb::ChunkRecord& record) const;

@@ -1,7 +1,6 @@
-// The first step of a recovery: stops writes on the chunk's replicas, and decides from their answers which ones stay.
+// The first step of a recovery: stops writes on the chunk's replicas, and collects their servers' answers.
 #include <algorithm>
 
-#include "common/base/log.h"
 #include "metaserver/chunks/retired.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
@@ -14,21 +13,11 @@ namespace {
 constexpr Duration kFreezeTimeout = 1s;  // per request to stop writes, which is retried after a timeout
 constexpr Duration kVerdictWithin = 5s;  // time for two network probes of an unreachable server to fail
 
-// The time for a server to return after a kill or a cluster-wide power cut. Until then a recovery waits for it, rather
-// than continue with only replicas that may have lost unsynced writes.
-constexpr Duration kComeBack = 30s;
-
-// Returns the reason to log for a replica that is excluded although its server returned no error.
-std::optional<Error> WhyLeftOut(RollCall::Role role) {
-  switch (role) {
-    case RollCall::Role::kMissing: return Error{ErrorCode::kNoReplica, "it is missing"};
-    case RollCall::Role::kFailed: return Error{ErrorCode::kIo, "its disk has failed"};
-    case RollCall::Role::kStarved: return Error{ErrorCode::kOverloaded, "its server can't open files"};
-    case RollCall::Role::kImpaired: return Error{ErrorCode::kUnavailable, "its server does not get its work done"};
-    case RollCall::Role::kPartitioned:
-      return Error{ErrorCode::kUnavailable, "it and another member can't connect to each other"};
-    default: return std::nullopt;
-  }
+// Returns what a replica holds in its own server's opinion.
+Holds HoldsIn(const pb::FreezeReplicaResponse& frozen) {
+  if (frozen.suspect() && !frozen.torn()) return frozen.rebooted() ? Holds::kUnknown : Holds::kUnproven;
+  if (!frozen.in_doubt()) return Holds::kAll;
+  return frozen.rebooted() ? Holds::kSynced : Holds::kCached;
 }
 
 }  // namespace
@@ -58,17 +47,15 @@ void Recovery::HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& froz
 // Corrects the server's own opinion of whether its replica is an old copy, by comparing the replica's checksum digest
 // and version with the chunk's record.
 void Recovery::JudgeAge(const pb::ChunkRecord& record, Member* member) const {
-  pb::FreezeReplicaResponse& frozen = member->frozen;
-  if (frozen.torn()) frozen.set_suspect(false);
+  const pb::FreezeReplicaResponse& frozen = member->frozen;
+  member->holds = HoldsIn(frozen);
   member->newer =
       member->replica.digest() && !member->verified() && IsNewerThanRestored(life_, member->replica, frozen.version());
   if (member->newer) return;
   const bool unsure = member->retired && (!member->replica.digest() || frozen.in_doubt());
   const bool outdated = frozen.exists() && (unsure || frozen.version() < ExpectedVersion(record, member->replica));
-  if (!member->verified() && !outdated) return;
-  frozen.set_suspect(!member->verified());
-  frozen.set_in_doubt(frozen.suspect());
-  frozen.set_rebooted(frozen.suspect());
+  if (member->verified()) member->holds = Holds::kAll;
+  else if (outdated) member->holds = Holds::kUnknown;
 }
 
 Task<void> Recovery::FreezeOne(const Plan* plan, ChunkId chunk, Member* member) {
@@ -143,110 +130,6 @@ Task<void> Recovery::AwaitVerdicts(const Plan* plan) {
   auto is_impaired = [this](const Member& m) { return servers_.IsImpaired(m.replica.server()); };
   while (BootNow() < end && std::ranges::none_of(plan->members, is_impaired) && !background_.stopping())
     co_await background_.WaitForChange();
-}
-
-MemberFacts Recovery::FactsOf(const Plan& plan, const Member& member) const {
-  using Answer = MemberFacts::Answer;
-  const ServerId server(member.replica.server());
-  const ServerEntry* entry = servers_.registry().Find(server);
-  const pb::FreezeReplicaResponse& frozen = member.frozen;
-  MemberFacts facts{
-      .starved = IsStarved(entry),
-      .restarted = entry && entry->restarted_ns > plan.record.created_ns(),
-      .lagging = Lags(member.replica) && !member.newer,
-      .verified = member.verified(),
-      .newer = member.newer,
-      .fenced = plan.record.fenced() || member.retired,
-      .impaired = servers_.IsImpaired(server.value),
-      .disk_down = entry && entry->HasFailedDisk(),
-      .perishable = plan.record.unsynced() && entry && entry->marks.disks_changed_ns < plan.record.created_ns(),
-      .exists = frozen.exists(),
-      .suspect = frozen.suspect(),
-      .torn = frozen.torn() && !member.verified(),
-      .in_doubt = frozen.in_doubt(),
-      .rebooted = frozen.rebooted(),
-      .damaged = frozen.damaged(),
-      .known = frozen.known(),
-      .failed = frozen.failed(),
-      .full = frozen.full(),
-      .version = frozen.version(),
-      .applied = frozen.applied()};
-  if (frozen.has_table_digest()) facts.digest = frozen.table_digest();
-  for (size_t i = 0; !servers_.reach().all_well() && i < std::min<size_t>(plan.members.size(), 64); ++i) {
-    if (servers_.reach().ArePartitioned(server, ServerId(plan.members[i].replica.server())))
-      facts.partitioned |= uint64_t{1} << i;
-  }
-  if (member.outcome == Outcome::kBad) facts.answer = Answer::kBad;
-  if (member.outcome == Outcome::kStuck) facts.answer = Answer::kStuck;
-  if (member.outcome != Outcome::kDead) return facts;
-  const Duration back = std::min(kComeBack, options_.rereplication_grace);
-  if (!entry) {
-    facts.answer = Answer::kRemoved;
-  } else if (servers_.registry().DeadFor(*entry, BootNow()) < back) {
-    facts.answer = Answer::kJustDied;
-  } else {
-    facts.answer = servers_.IsGone(server.value) ? Answer::kGone : Answer::kAway;
-  }
-  return facts;
-}
-
-Result<RollCall> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
-  using Verdict = RollCall::Verdict;
-  std::vector<MemberFacts> facts;
-  facts.reserve(plan->members.size());
-  for (const Member& m : plan->members) facts.push_back(FactsOf(*plan, m));
-  uint32_t must_stay = servers_.MinCopies(plan->record.copies());
-  // Replicas that can't connect to each other can't be written together, so some must be excluded. Repair can then
-  // replace them, so lower `must_stay` by the number of other servers that could take a new copy.
-  if (std::ranges::any_of(facts, &MemberFacts::partitioned))
-    must_stay -= static_cast<uint32_t>(PlaceNeeded(servers_, HoldersOf(plan->record), must_stay - 1).size());
-  const ServerEntry* absent = FindAbsentRetired(servers_, plan->record);
-  RollCall call = CallRoll(facts, plan->record.written(), must_stay, plan->accept_old, absent != nullptr);
-  auto wait = [&](std::string_view why) {
-    const Member& awaited = plan->members[call.awaited];
-    return Fail(
-        ErrorCode::kUnavailable,
-        fmt::format("chunk {:016x}: {}; waiting for chunkserver {}, {}", chunk.value, why,
-                    servers_.NameOf(awaited.replica.server()),
-                    awaited.outcome == Outcome::kDead ? "which is down" : "whose copy is missing or unreadable"));
-  };
-  switch (call.verdict) {
-    case Verdict::kStuck: {
-      const Member& stuck = plan->members[call.awaited];
-      // Other replicas may have stopped accepting writes, and only a new version lets them resume. So this failed
-      // recovery has left the chunk changed.
-      plan->untouched = false;
-      return Fail(ErrorCode::kNotReady, fmt::format("chunkserver {} does not answer for chunk {:016x}: {}",
-                                                    stuck.replica.server(), chunk.value, ToString(stuck.error)));
-    }
-    case Verdict::kNoReplica:
-      return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
-    case Verdict::kAwaitFirstWrites: return wait("the live servers may have lost its first writes");
-    case Verdict::kAwaitUnsynced: return wait("the live replicas may lack writes");
-    case Verdict::kAwaitSynced: return wait("the live replicas are from older copies of their data directories");
-    case Verdict::kAwaitCurrent: return wait("the live replicas have missed a recovery");
-    case Verdict::kAwaitWitness: return wait("blocks of the live replicas are either torn or damaged");
-    case Verdict::kAwaitRetired:
-      return Fail(
-          ErrorCode::kUnavailable,
-          fmt::format(
-              "chunk {:016x}: blocks of its only replica are either torn or damaged; waiting for the former copy on chunkserver {}",
-              chunk.value, servers_.NameOf(absent->id.value)));
-    case Verdict::kRaise:
-    case Verdict::kPlaceAnew: break;
-  }
-  for (size_t i = 0; i < plan->members.size(); ++i) {
-    Member& m = plan->members[i];
-    m.left_out = call.roles[i] != RollCall::Role::kStays;
-    if (std::optional<Error> why = WhyLeftOut(call.roles[i])) m.error = std::move(*why);
-    if (m.left_out && m.outcome != Outcome::kDead) {
-      // Log at debug level only: the recovery may still fail and be repeated, and if it succeeds, it logs an event that
-      // names the excluded replicas.
-      LogDebug("chunk {:016x}: leaving out the replica on server {}: {}", chunk.value, m.replica.server(),
-               ToString(m.error));
-    }
-  }
-  return call;
 }
 
 }  // namespace shoal::meta

@@ -24,7 +24,7 @@ std::vector<Recovery::Member> Recovery::RetiredMembers(const RecoveryRequest& re
 // does not wait for them. Also removes those that may be old copies, unless the operator accepts old data.
 void Recovery::SiftRetired(Plan* plan) {
   std::erase_if(plan->members, [plan](const Member& m) {
-    if (!m.retired || (m.frozen.exists() && !m.frozen.suspect())) return false;
+    if (!m.retired || (m.frozen.exists() && !IsSuspect(m.holds))) return false;
     if (m.frozen.exists()) plan->outdated = InstanceId(m.replica.instance());
     return !plan->accept_old || !m.frozen.exists();
   });

@@ -16,7 +16,7 @@ const size_t kMaxRemembered = TestCap<size_t>(10000, 8);
 // another replica may take its place. Returns the replica that the others then copy from.
 Task<Result<Recovery::Member*>> Recovery::RaiseSource(Plan* plan, const RecoveryRequest* request, Member* source) {
   const pb::FreezeReplicaResponse& frozen = source->frozen;
-  if (frozen.read_only() || (frozen.failed() && request->extra && !frozen.in_doubt() && !frozen.damaged()))
+  if (frozen.read_only() || (frozen.failed() && request->extra && !IsInDoubt(source->holds) && !frozen.damaged()))
     co_return co_await RaiseHeir(plan, request, source);
   const bool untouched = std::exchange(plan->untouched, false);
   co_await RaiseOne(plan, request->chunk, source, nullptr);

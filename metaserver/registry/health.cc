@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "metaserver/placement/judge.h"
+
 namespace shoal::meta {
 
 ClusterHealth::ClusterHealth(const Chunkservers& servers, PolicyTable policies)
@@ -149,12 +151,25 @@ uint32_t ClusterHealth::CountRecallable(const pb::ChunkRecord& record) const {
   }));
 }
 
-// Returns whether a retired replica can't be reached. The recovery of a chunk's only replica may wait for it.
-bool ClusterHealth::HasAbsentRetired(const pb::ChunkRecord& record) const {
-  return std::ranges::any_of(record.retired(), [this](const pb::ReplicaRecord& retired) {
+// Returns whether a recovery of the chunk may wait for an absent copy. Only a chunkserver knows which of its replicas
+// are suspect, and why, so this assumes the worst of each replica on a server that has any.
+bool ClusterHealth::MayAwaitCopy(const pb::ChunkRecord& record) const {
+  using enum Copy::Presence;
+  std::vector<Copy> copies;
+  for (const pb::ReplicaRecord& replica : record.replicas()) {
+    const ReplicaFacts facts = FactsOf(replica);
+    Copy& copy = copies.emplace_back();
+    if (facts.presence == Presence::kRemoved) copy.presence = kRemoved;
+    else if (facts.presence > Presence::kSuspect || Lags(replica)) copy.presence = kAway;
+    else if (facts.integrity == Integrity::kBad) copy.presence = kUnusable;
+    else copy = {.holds = Holds::kUnknown, .blocks = {.torn = true}};
+  }
+  for (const pb::ReplicaRecord& retired : record.retired()) {
     const Place* place = PlaceOf(retired);
-    return !retired.part() && place && (place->presence != Presence::kLive || place->failed_disk);
-  });
+    if (!retired.part() && place && (place->presence != Presence::kLive || place->failed_disk))
+      copies.push_back({.presence = kAway, .lag = Copy::Lag::kRetired});
+  }
+  return JudgeCopies(copies, {}).outcome == CopyVerdict::Outcome::kWait;
 }
 
 pb::Safety ClusterHealth::JudgeParts(const pb::ChunkRecord& record, const Redundancy& redundancy) const {
@@ -187,9 +202,7 @@ pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) co
   if (live == 0)
     return redundancy.remaining() + CountRecallable(record) >= redundancy.needed() ? pb::UNAVAILABLE : pb::LOST;
   if (IsCoded(record)) return JudgeParts(record, redundancy);
-  const bool some_absent = redundancy.remaining() > redundancy.present() ||
-                           redundancy.expected() < redundancy.present() || (live == 1 && HasAbsentRetired(record));
-  if (some_absent && MayAllBeOld(record)) return pb::UNAVAILABLE;
+  if (MayAllBeOld(record) && MayAwaitCopy(record)) return pb::UNAVAILABLE;
   Spread spread = SpreadOf(record);
   if (live < redundancy.wanted())
     return live == 1 ? pb::SHORT_SERVER : spread.racks == 1 && open_.racks > 1 ? pb::SHORT_RACK : pb::SHORT;

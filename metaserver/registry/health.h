@@ -82,7 +82,7 @@ class ClusterHealth {
   const Place* PlaceOf(const pb::ReplicaRecord& replica) const;  // returns null if the replica's server was removed
   ReplicaFacts FactsOf(const pb::ReplicaRecord& replica) const;
   uint32_t CountRecallable(const pb::ChunkRecord& record) const;
-  bool HasAbsentRetired(const pb::ChunkRecord& record) const;
+  bool MayAwaitCopy(const pb::ChunkRecord& record) const;
   pb::Safety JudgeParts(const pb::ChunkRecord& record, const Redundancy& redundancy) const;
   pb::Safety JudgeDamagedParts(ChunkId chunk, const Redundancy& redundancy) const;
 

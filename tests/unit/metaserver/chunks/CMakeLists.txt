@@ -4,7 +4,7 @@ target_link_libraries(shoal_fake_cluster PUBLIC shoal_metaserver shoal_test_supp
 shoal_compile_quickly(shoal_fake_cluster)
 
 shoal_test(metaserver_chunks_placement_test SOURCES placement_test.cc kept_chains_test.cc redundancy_test.cc
-  expiry_test.cc part_placement_test.cc retention_test.cc roll_call_test.cc room_test.cc sync_rule_test.cc
+  expiry_test.cc part_placement_test.cc retention_test.cc judge_test.cc room_test.cc sync_rule_test.cc
   LIBS shoal_metaserver)
 shoal_test(metaserver_chunks_registry_test SOURCES impairment_test.cc large_cluster_test.cc registry_test.cc
   LIBS shoal_metaserver)
