@@ -2,6 +2,7 @@
 // older copy (docs/internals/old-copies.md).
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -49,6 +50,13 @@ class History {
   bool was_clean() const { return before_ && before_->clean; }
   bool was_killed() const { return before_ && !before_->clean; }
   int64_t started_before_ns() const { return before_ ? before_->started_ns : 0; }
+  // Returns a time at which the previous process still used the directory, at most 30 s before its end, or 0.
+  int64_t seen_before_ns() const { return before_ ? before_->seen_ns : 0; }
+  // Call when the directory, as this process found it, turns out to be an older copy, and before its replicas are made
+  // suspect. If no file looks copied or replaced, it is a snapshot of the whole disk, and snapshot_ns() then returns a
+  // time before that was taken. Otherwise snapshot_ns() stays 0: a copy that is made file by file has no single time.
+  void NoteRolledBack() { snapshot_ns_ = judge_times_ && suspects_.empty() ? seen_before_ns() : 0; }
+  int64_t snapshot_ns() const { return snapshot_ns_; }
 
   // Updates the copy of the directory's identity in DIR/history. Blocks until it is durable.
   Status SetIdentity(const DirectoryIdentity& identity);
@@ -123,6 +131,7 @@ class History {
   std::optional<HistoryHeader> before_;
   bool judge_times_ = false;
   std::optional<bool> as_at_stop_;
+  std::atomic<int64_t> snapshot_ns_{0};
 
   Mutex writing_;  // held while the header is read or written; guards what follows; taken before mutex_
   HistoryHeader header_;

@@ -47,6 +47,7 @@ Status DescribeFrozen(Replica& replica, const ReplicaFile& file, uint64_t noted,
   const std::optional<Suspects::Sign> sign = replica.disk.history().suspects().Find(replica.name());
   response.set_suspect(sign.has_value());
   response.set_torn(sign == Suspects::Sign::kTorn);
+  if (sign == Suspects::Sign::kContent) response.set_snapshot_ns(replica.disk.history().snapshot_ns());
   response.set_in_doubt(file.in_doubt() || response.suspect());
   // For a replica that may be an old copy, `rebooted` has another meaning: there is stronger evidence against the
   // replica than its file's timestamps.

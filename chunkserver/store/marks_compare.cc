@@ -85,7 +85,10 @@ Task<void> Marks::Judge(Directory* directory, const pb::MarksResponse* response)
   switch (JudgeAge(signs)) {
     case DirectoryAge::kCurrent: break;
     case DirectoryAge::kMayLackTouched: co_await DoubtTouched(disk, known); break;
-    case DirectoryAge::kOlder: co_await WentBack(disk, known->mark(), false); break;
+    case DirectoryAge::kOlder:
+      if (first) disk->history().NoteRolledBack();
+      co_await WentBack(disk, known->mark(), false);
+      break;
     case DirectoryAge::kForeign: co_await WentBack(disk, 0, true); break;
     case DirectoryAge::kUnmounted: co_await RefuseUnmounted(disk, known); break;
     case DirectoryAge::kNew:

@@ -119,7 +119,10 @@ Status ChunkRecords::DropReference(View& view, ChunkId chunk) {
   }
   if (held > 0) view.OnApplied([this, now = view.now_ns(), held](TxnId) { listener_.DropsHeld(now, held); });
   view.Delete(ChunkKey(chunk));
-  view.OnApplied([this, chunk](TxnId) { damage_.lost_blocks.erase(chunk); });
+  view.OnApplied([this, chunk](TxnId) {
+    damage_.lost_blocks.erase(chunk);
+    damage_.outdated.erase(chunk);
+  });
   return {};
 }
 

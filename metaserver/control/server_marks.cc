@@ -199,7 +199,8 @@ Task<Status> ServerOps::RecoverSuspects(ServerId server, const pb::MarksRequest*
       const bool ruined = damage_.IntegrityOf(InstanceId(suspect.instance())) == Integrity::kBad;
       if (!member || member->server() != server.value || ruined) {
         *response->add_unwanted() = suspect;
-      } else if (suspect.version() >= record->version() && !servers_.RedundancyOf(*record).awaits_server()) {
+      } else if (suspect.version() >= record->version() && !servers_.RedundancyOf(*record).awaits_server() &&
+                 !damage_.outdated.contains(ChunkId(suspect.chunk()))) {
         pb::ReplicaReport& report = due.emplace_back();
         report.set_chunk(suspect.chunk());
         report.set_instance(suspect.instance());

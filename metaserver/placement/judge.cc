@@ -172,6 +172,10 @@ class CopyJudge {
     verdict_.may_be_old = MayBeOld(source);
     verdict_.doubtful = IsInDoubt(source.holds) || fenced;
     if (verdict_.may_be_old && Await(Lack::kSyncedWrites, others)) return;
+    if (verdict_.may_be_old && !chunk_.accept_old) {
+      verdict_.outcome = Outcome::kNeedsConsent;
+      return;
+    }
     if (IsInDoubt(source.holds) && Await(Lack::kUnsyncedWrites, others)) return;
     if (fenced && Await(Lack::kSeenWrites, others)) return;
     verdict_.outcome = Outcome::kRaise;
@@ -182,7 +186,7 @@ class CopyJudge {
   // killed process leaves no half-written blocks. Even an outdated retired replica may have the block intact.
   void JudgeMismatch(const Copy& source) {
     const bool alone = Count(HasData) == 1;
-    const bool lost_power = source.holds == Holds::kSynced || source.holds == Holds::kUnknown;
+    const bool lost_power = source.holds != Holds::kUnproven && source.holds < Holds::kCached;
     const auto is_witness = [&](size_t i) { return alone || (!lost_power && copies_[i].lag != Copy::Lag::kRetired); };
     if (FindAwaited(Lack::kWitness, is_witness)) {
       verdict_.mismatch = Mismatch::kAwaitWitness;

@@ -15,12 +15,13 @@ enum class Holds : uint8_t {
   kNothing,              // its server has no file for it, which proves that no write was acknowledged
   kUnknown,              // it may be an old copy
   kUnproven,             // only its file's timestamps suggest an old copy, and a harmless chown changes those too
+  kUnchanged,            // it is from a snapshot of its disk, but one that was taken after the chunk's last write
   kSynced,               // its disk has lost power, and perhaps the unsynced writes
   kCached,               // its server was killed; the unsynced writes should have survived in the page cache
   kAll,
 };
 
-constexpr bool IsSuspect(Holds holds) { return holds == Holds::kUnknown || holds == Holds::kUnproven; }
+constexpr bool IsSuspect(Holds holds) { return holds >= Holds::kUnknown && holds <= Holds::kUnchanged; }
 constexpr bool IsInDoubt(Holds holds) { return holds >= Holds::kUnknown && holds != Holds::kAll; }
 
 // What is known of one copy of a chunk, be it a current, a lagging or a retired replica.
@@ -82,7 +83,8 @@ struct Copy {
 struct ChunkTerms {
   bool written = true;  // its first write was committed
   uint32_t min_copies = 1;
-  bool accept_old = false;  // the operator gives up missing or unreadable copies, except those on a missing disk
+  // The operator accepts a copy that may be old, and gives up missing or unreadable ones, except on a missing disk.
+  bool accept_old = false;
 };
 
 // Whether a recovery can proceed, which copy the others are made equal to, and which copies stay.
@@ -91,6 +93,7 @@ struct CopyVerdict {
     kRaise,      // the copies that stay get a new version, and the content of `source`
     kPlaceAnew,  // no write was committed and no answering server has data, so place new, empty replicas
     kWait,       // wait for the copy `awaited`, which may have what the others `lack`
+    kNeedsConsent,  // the best copy may be old, and no better one can return; only the operator may accept it
     kNoCopy,     // no copy is within reach
   };
   enum class Lack : uint8_t {

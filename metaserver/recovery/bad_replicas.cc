@@ -86,6 +86,7 @@ void BadReplicas::ForgetAbsent(ServerId server) {
     if (bad.second.absent_on == server) replicas_.at(bad.first).forgotten = true;
     return bad.second.absent_on == server;
   });
+  std::erase_if(damage_.outdated, [server](const auto& chunk) { return chunk.second == server; });
   std::erase_if(due_, [this](const auto& due) {
     const bool forgotten = replicas_[due.second].forgotten;
     if (forgotten) Forget(due.second);

@@ -39,8 +39,8 @@ class BadReplicas : ChunkContext {
   bool Rests(InstanceId instance) const;
   // Forgets a bad erasure-coded part, because it has left its chunk's record or has proved to be good.
   void Clear(InstanceId instance);
-  // Forgets the replicas reported missing on `server`. Call when it has restarted, since a missing disk may be back;
-  // its next list of replicas shows which are still missing.
+  // Forgets the replicas reported missing or outdated on `server`. Call when it has restarted, since the right disk may
+  // be back; its next reports show which are still so.
   void ForgetAbsent(ServerId server);
 
   // Starts the recoveries that are due. Call often.

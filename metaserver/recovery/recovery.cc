@@ -178,6 +178,7 @@ Task<Status> Recovery::Attempt(const RecoveryRequest* request, Run* run) {
   }
   if (!done) co_return done;
   NoteLost(request->chunk, plan);
+  damage_.outdated.erase(request->chunk);
   counters_.recoveries.Add();
   if (!IsRoutine(*request, plan)) NoteRaise(request->chunk, plan);
   co_return Status();

@@ -1,6 +1,7 @@
 // The first step of a recovery: stops writes on the chunk's replicas, and collects their servers' answers.
 #include <algorithm>
 
+#include "metaserver/chunks/records.h"
 #include "metaserver/chunks/retired.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
@@ -12,6 +13,17 @@ namespace {
 
 constexpr Duration kFreezeTimeout = 1s;  // per request to stop writes, which is retried after a timeout
 constexpr Duration kVerdictWithin = 5s;  // time for two network probes of an unreachable server to fail
+
+// How much later than ChunkRecord.changed_ns the last write may have been: that time is updated only once a minute, a
+// client that is cut off writes on until its grants end, and the machines' clocks may differ.
+constexpr Duration kUnrecordedWrites = 5min;
+
+// Returns whether the chunk's record proves that nobody has written it since `time_ns`.
+bool IsUnchangedSince(const Life& life, const pb::ChunkRecord& record, int64_t time_ns) {
+  // Metadata from a backup does not know of later writes.
+  if (record.version() <= VersionFloor(life) || record.changed_ns() == kDeclaredCold) return false;
+  return std::chrono::nanoseconds(time_ns - std::max(record.changed_ns(), record.created_ns())) > kUnrecordedWrites;
+}
 
 // Returns what a replica holds in its own server's opinion.
 Holds HoldsIn(const pb::FreezeReplicaResponse& frozen) {
@@ -49,6 +61,9 @@ void Recovery::HearFrozen(uint32_t server, const pb::FreezeReplicaResponse& froz
 void Recovery::JudgeAge(const pb::ChunkRecord& record, Member* member) const {
   const pb::FreezeReplicaResponse& frozen = member->frozen;
   member->holds = HoldsIn(frozen);
+  if (member->holds == Holds::kUnknown && !Lags(member->replica) &&
+      IsUnchangedSince(life_, record, frozen.snapshot_ns()))
+    member->holds = Holds::kUnchanged;
   member->newer =
       member->replica.digest() && !member->verified() && IsNewerThanRestored(life_, member->replica, frozen.version());
   if (member->newer) return;

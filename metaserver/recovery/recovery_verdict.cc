@@ -6,6 +6,7 @@
 #include "metaserver/chunks/retired.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
+#include "metaserver/registry/damage.h"
 #include "metaserver/registry/room.h"
 
 namespace shoal::meta {
@@ -103,6 +104,14 @@ Result<CopyVerdict> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
     terms.min_copies -= static_cast<uint32_t>(spare);
   }
   CopyVerdict verdict = JudgeCopies(copies, terms);
+  if (verdict.outcome == CopyVerdict::Outcome::kNeedsConsent) {
+    const uint32_t server = plan->members[verdict.source].replica.server();
+    if (damage_.outdated.insert_or_assign(chunk, ServerId(server)).second) ++damage_.reports;
+    return Fail(ErrorCode::kUnavailable,
+                fmt::format("chunk {:016x}: its copy on chunkserver {} may lack the latest writes, and no better one is "
+                            "left; to use it all the same: shoal scrub --accept-old",
+                            chunk.value, servers_.NameOf(server)));
+  }
   if (verdict.outcome == CopyVerdict::Outcome::kNoCopy)
     return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));
   if (verdict.outcome == CopyVerdict::Outcome::kWait) {

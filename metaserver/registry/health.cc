@@ -16,6 +16,7 @@ ClusterHealth::ClusterHealth(const Chunkservers& servers, const KnownDamage& dam
   for (const auto& [instance, copy] : damage.bad) AddBad(instance, copy);
   for (const auto& [chunk, blocks] : damage.lost_blocks) lost_[chunk] = blocks.ranges;
   undecodable_ = damage.undecodable;
+  outdated_ = damage.outdated;
 }
 
 ClusterHealth ClusterHealth::OfSomeChunks(const Chunkservers& servers, PolicyTable policies) {
@@ -35,6 +36,7 @@ void ClusterHealth::Include(const Chunkservers& servers, const KnownDamage& dama
   if (const auto lost = damage.lost_blocks.find(chunk); lost != damage.lost_blocks.end())
     lost_[chunk] = lost->second.ranges;
   if (const auto found = damage.undecodable.find(chunk); found != damage.undecodable.end()) undecodable_.insert(*found);
+  if (const auto found = damage.outdated.find(chunk); found != damage.outdated.end()) outdated_.insert(*found);
 }
 
 void ClusterHealth::AddServer(const Chunkservers& servers, const ServerEntry& entry, BootTime now) {
@@ -202,7 +204,7 @@ pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) co
   if (live == 0)
     return redundancy.remaining() + CountRecallable(record) >= redundancy.needed() ? pb::UNAVAILABLE : pb::LOST;
   if (IsCoded(record)) return JudgeParts(record, redundancy);
-  if (MayAllBeOld(record) && MayAwaitCopy(record)) return pb::UNAVAILABLE;
+  if (outdated_.contains(chunk) || (MayAllBeOld(record) && MayAwaitCopy(record))) return pb::UNAVAILABLE;
   Spread spread = SpreadOf(record);
   if (live < redundancy.wanted())
     return live == 1 ? pb::SHORT_SERVER : spread.racks == 1 && open_.racks > 1 ? pb::SHORT_RACK : pb::SHORT;

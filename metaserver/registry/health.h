@@ -93,6 +93,7 @@ class ClusterHealth {
   std::set<InstanceId> bad_, damaged_, stale_;
   std::map<ChunkId, std::vector<std::pair<uint32_t, uint32_t>>> lost_;
   std::map<ChunkId, Undecodable> undecodable_;
+  std::map<ChunkId, ServerId> outdated_;
 };
 
 // Returns whether a chunk in this state needs attention: it is misplaced, short of copies, unavailable or lost.

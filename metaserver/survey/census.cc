@@ -40,7 +40,7 @@ Census::Situation Census::Present() const {
   for (const auto& [uuid, id] : registry.removed()) now.absent[id] = {};
   now.servers = registry.all().size();
   now.removed = registry.removed().size();
-  now.lost = damage_.lost_blocks.size();
+  now.lost = damage_.lost_blocks.size() + damage_.outdated.size();
   now.damage = damage_.bad.size() + now.lost;
   now.reports = damage_.reports;
   now.backlog = scheduler_.repair_backlog();
@@ -98,6 +98,7 @@ Task<void> Census::RunScan() {
   }
   std::vector<ChunkId> listed = scheduler_.ListRepairs();
   for (const auto& [chunk, blocks] : damage_.lost_blocks) listed.push_back(chunk);
+  for (const auto& [chunk, server] : damage_.outdated) listed.push_back(chunk);
   LossScan& scan = scan_.emplace(static_cast<const ChunkContext&>(*this), moments_, count_, read_, std::move(listed),
                                  std::move(bad));
   while (status && !scan.done() && !background_.stopping()) {

@@ -215,7 +215,12 @@ void CheckOldCopies(const pb::ClusterStatusResponse& status, Checks& checks) {
       remove = "shoal remove " + Namesakes(status).WordFor(server.id(), server.name()) + " --force";
     }
   }
-  if (with_suspects > 0 && down == 0 && status.chunks_unavailable() + status.chunks_lost() > 0) {
+  const bool unreadable = status.chunks_unavailable() + status.chunks_lost() > 0;
+  if (unreadable && status.chunks_outdated() > 0) {
+    checks.Add(
+        "OLD_COPY_WAITS", "files are unreadable: their copies may be old, and no better ones are known",
+        "if a disk was replaced by an older copy, put the newer one back; only if that is gone for good, and its newer bytes are given up: shoal scrub --accept-old");
+  } else if (unreadable && with_suspects > 0 && down == 0) {
     checks.Add(
         "OLD_COPY_WAITS", "files are unreadable: their copies in reach may be old, and the others are missing",
         "mount the missing disks, and restart their chunkservers; only if those disks are gone for good, and their newer bytes are given up: replace them, then run shoal scrub --accept-old");

@@ -21,7 +21,7 @@ constexpr HealthCode kCodes[] = {
      "The only good copies of some chunks, or too many of their parts, are on servers that are down or on failed disks. They are available again when those return.",
      "start the chunkservers that are down, and bring back failed disks; to list them: shoal servers"},
     {"OLD_COPY_WAITS", pb::ERROR,
-     "Some replicas may be old, and the other copies are on servers that are down or disks that are missing. Reads of those chunks wait until one of these returns, or all are given up.",
+     "Some replicas may be old, and any other copies are on servers that are down or disks that are missing. Reads of those chunks wait until one of these returns, or you accept the old ones.",
      "start the chunkservers that are down"},
     {"NO_SERVERS", pb::ERROR, "No chunkserver is running: files can be neither read nor written.",
      "start a chunkserver; if one runs, its log says why it does not reach the metaserver"},

@@ -36,7 +36,9 @@ LossScan::LossScan(const ChunkContext& context, ChunkMoments& moments, const Chu
     if (counted_ && absent.doubtful_left_out() && state.presence != Presence::kLive) places_.push_back({id});
   }
   if (!done())
-    health_.emplace(servers_, KnownDamage{.lost_blocks = damage_.lost_blocks, .undecodable = damage_.undecodable});
+    health_.emplace(servers_, KnownDamage{.lost_blocks = damage_.lost_blocks,
+                                          .undecodable = damage_.undecodable,
+                                          .outdated = damage_.outdated});
   Show();
 }
 

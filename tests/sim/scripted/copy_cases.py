@@ -99,6 +99,23 @@ def test_health_says_what_ends_the_wait_for_old_images() -> None:
     await_that("nothing waits", lambda: stage.operate("health", "OLD_COPY"))
 
 
+def test_the_only_copy_is_not_served_from_an_old_image_unasked() -> None:
+    stage = Stage(1, replicas=1)
+    stage.write()
+    saved, image = dict(stage.contents), stage.image_of("chunkserver-1")
+    stage.write()
+    time.sleep(3)
+    with stage.stopped("chunkserver-1"), stage.unplugged("chunkserver-1"):
+        stage.disks["chunkserver-1"] = image
+    await_that("the operator is asked", lambda: "shoal scrub --accept-old" in stage.shoal("health").stdout)
+    assert not stage.is_readable()
+    assert stage.ask("status")["chunks_unavailable"] == 1 and not stage.operate("fsck")
+    stage.operate("scrub", "--accept-old")
+    stage.contents = saved
+    assert stage.is_readable()
+    await_that("nothing waits", lambda: stage.operate("health", "OLD_COPY"))
+
+
 def test_health_says_what_brings_back_a_file_that_was_missing_for_a_moment() -> None:
     stage = Stage(2, replicas=1)
     stage.write()

@@ -45,9 +45,11 @@ const char* WrongSource(const Copies& all, bool written, const CopyVerdict& verd
   });
   const bool only_times = source.holds == Holds::kUnproven && alike > 1;
   const bool old = suspect ? !only_times : source.lag != Lag::kNone && HasLostPower(source);
-  if (verdict.may_be_old != old) return "the use of a replica that may be old is reported";
+  if (verdict.may_be_old != old) return "a replica that may be old is known as such";
+  if (old != (verdict.outcome == Next::kNeedsConsent)) return "only the operator accepts one that may be old";
   if (old && (Any(all, MayReturn) || Any(all, IsAbsent)))
     return "one that may be old waits for all that may return, with a server or with a disk";
+  if (old) return nullptr;
   if (fenced && Any(all, [](const Copy& c) { return IsExpected(c) && c.lag == Lag::kNone; }))
     return "one that lags waits for what readers may have seen";
   const bool is_alone = std::ranges::count_if(all, Has) == 1;
@@ -118,6 +120,7 @@ const char* Wrong(const Copies& all, bool written, uint32_t min_copies) {
   const CopyVerdict verdict = JudgeCopies(all, {written, min_copies});
   if (verdict.roles.size() != all.size()) return "each has a role";
   switch (verdict.outcome) {
+    case Next::kNeedsConsent: return WrongSource(all, written, verdict);
     case Next::kRaise:
       if (const char* wrong = WrongSource(all, written, verdict)) return wrong;
       return WrongRoles(all, min_copies, verdict);
@@ -292,6 +295,14 @@ TEST(JudgeCopies, AnOperatorGivesUpOnlyWhatNoServerOrDiskCanBringBack) {
     all[1].presence = where;
     EXPECT_TRUE(WaitsFor(Lack::kSyncedWrites, Judged(all, true)));
   }
+}
+
+TEST(JudgeCopies, OnlyTheOperatorAcceptsTheLastCopyIfItMayBeOld) {
+  Copies all{{.holds = Holds::kUnknown}, {.presence = Where::kRemoved}};
+  EXPECT_EQ(Judged(all).outcome, Next::kNeedsConsent);
+  EXPECT_EQ(Judged(all, true).outcome, Next::kRaise);
+  all[0].holds = Holds::kUnchanged;
+  EXPECT_EQ(Judged(all).outcome, Next::kRaise);
 }
 
 TEST(JudgeCopies, ABadBlockOfTheOnlyReplicaWaitsForARetiredOne) {
