@@ -66,7 +66,6 @@ Status Disk::MakeDirectories() {
 
 Status Disk::Prepare(const DirectoryIdentity& identity) {
   TryOpening();
-  run_.boot = files_.BootId();
   const bool clean = history_.Open(identity);
   RunMark mark;
   if (read_only()) {
@@ -86,6 +85,7 @@ Status Disk::Prepare(const DirectoryIdentity& identity) {
   RefreshSpace();
   FindMount();
   pool_ = StoragePoolOf(path(), fs_id_);
+  run_.boot = files_.BootId() ^ SuperblockOf(fs_id_);
   prepared_ = true;
   return {};
 }

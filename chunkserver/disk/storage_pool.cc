@@ -5,11 +5,13 @@
 #include <linux/btrfs.h>
 #include <linux/magic.h>
 #include <sys/ioctl.h>
+#include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <filesystem>
 
 #include "common/base/checksum.h"
 
@@ -20,6 +22,22 @@ StoragePool ZfsPoolOf(std::span<const MountEntry> mounts, uint64_t device) {
   if (mount == mounts.end()) return {device};
   const std::string pool = mount->source.substr(0, mount->source.find('/'));
   return {Checksum(pool.data(), pool.size()), device, true};
+}
+
+// ext4 and XFS make a directory in sysfs for each superblock, and sysfs never reuses an inode number. Copy-on-write
+// file systems need none, as they tear no block.
+uint64_t SuperblockOf(uint64_t device) {
+  std::error_code no_block_device;
+  const std::string name =
+      std::filesystem::read_symlink(fmt::format("/sys/dev/block/{}:{}", major(device), minor(device)), no_block_device)
+          .filename();
+  uint64_t directory = 0;
+  for (const char* type : {"ext4", "xfs"}) {
+    struct stat status {};
+    if (!name.empty() && stat(fmt::format("/sys/fs/{}/{}", type, name).c_str(), &status) == 0)
+      directory = status.st_ino;
+  }
+  return Checksum(&directory, sizeof directory, device);
 }
 
 StoragePool StoragePoolOf(const std::string& path, uint64_t device) {

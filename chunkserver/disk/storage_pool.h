@@ -1,4 +1,4 @@
-// Which data directories draw on the same free space.
+// What the kernel says about the file system of a data directory: whose free space it shares, and when it was mounted.
 #pragma once
 
 #include <cstdint>
@@ -20,6 +20,10 @@ struct StoragePool {
 // Returns the pool of the directory `path`, whose st_dev is `device`. If the pool can't be determined, treats the
 // device as a pool of its own. May block.
 StoragePool StoragePoolOf(const std::string& path, uint64_t device);
+// Returns a number that changes, within one boot, when the file system on `device` is unmounted and mounted again, as
+// it must be after its disk alone has lost power. A mount's own id won't do: each mount namespace has another, and
+// systemd gives a service a new namespace at each start. May block.
+uint64_t SuperblockOf(uint64_t device);
 StoragePool ZfsPoolOf(std::span<const MountEntry> mounts, uint64_t device);
 
 }  // namespace shoal

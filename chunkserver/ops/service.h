@@ -161,7 +161,7 @@ class Service {
   Task<Status> SyncOne(std::shared_ptr<Replica> replica, Requester who = Requester());
   Task<void> WaitIdle(std::shared_ptr<Replica> replica);
   Task<Result<bool>> Settle(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
-                            const pb::SetVersionRequest& message);
+                            const pb::SetVersionRequest& message, pb::SetVersionResponse* response);
   Task<Status> Heal(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
                     const pb::SetVersionRequest& message, pb::SetVersionResponse* response);
   Task<Status> Level(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,

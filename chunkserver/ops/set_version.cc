@@ -97,7 +97,7 @@ uint64_t ReadDigest(Replica& replica, ReplicaFile& file) {
 // intact. A block that is intact nowhere is normally accepted as it is on disk, unless it was damaged before the crash.
 // Returns true if damaged blocks remain for the caller to repair.
 Task<Result<bool>> Service::Settle(std::shared_ptr<Replica> replica, std::shared_ptr<ReplicaFile> file,
-                                   const pb::SetVersionRequest& message) {
+                                   const pb::SetVersionRequest& message, pb::SetVersionResponse* response) {
   OnQueue find(loop_, replica->disk.work().For(replica->chunk), [&] {
     std::unique_lock io(replica->io);
     return file->FindDoubtful();
@@ -125,6 +125,7 @@ Task<Result<bool>> Service::Settle(std::shared_ptr<Replica> replica, std::shared
   Result<uint32_t> accepted = co_await accept;
   if (!accepted) co_return Fail(std::move(accepted).error());
   node_.metrics.accepted_blocks.Add(*accepted);
+  response->set_accepted_blocks(response->accepted_blocks() + *accepted);
   LogWarning(
       "chunk {:016x}: {} blocks do not match their checksums after a power failure: {} were restored from other replicas, {} were good on none and are accepted as they are, {} were damaged before and stay so",
       replica->chunk.value, found, found - blocks->size(), *accepted, blocks->size() - *accepted);
@@ -219,7 +220,7 @@ Task<Status> Service::Prepare(std::shared_ptr<Replica> replica, std::shared_ptr<
     }
   }
   if (file->in_doubt()) {
-    CO_TRY_ASSIGN(const bool lost, co_await Settle(replica, file, message));
+    CO_TRY_ASSIGN(const bool lost, co_await Settle(replica, file, message, response));
     damaged |= lost;
   }
   // Copy differing blocks from the source replica. If the number of our last write is not known, as after a restart,

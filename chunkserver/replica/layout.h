@@ -74,7 +74,7 @@ struct ReplicaHeader {
 
 // In which run something was written. A plain value; 0: not known.
 struct Run {
-  uint64_t boot = 0;  // of the operating system (Files::BootId)
+  uint64_t boot = 0;  // of the page cache: it changes at a reboot, and when the file system is mounted anew
   uint64_t server =
       0;  // of the server on this data directory: from a start to the next start without a clean stop before it
 };

@@ -172,7 +172,7 @@ class ReplicaFile {
   uint32_t sequence() const;  // as in LastWrite
 
   bool in_doubt() const { return in_doubt_.load(std::memory_order_relaxed); }
-  // The operating system was started again since: a real power cut, and not only a process that was killed.
+  // The machine has rebooted since, or the disk was mounted anew: a power cut, and not only a process that was killed.
   bool rebooted() const { return in_doubt() && rebooted_; }
   // Some of these blocks may be old, although they match.
   bool InDoubt(uint32_t first_block, uint32_t end_block) const;

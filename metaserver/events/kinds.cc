@@ -75,6 +75,8 @@ constexpr EventKindInfo kKinds[] = {
      "the copies of a chunk could not be brought to a new version yet"},
     {kReplicaBad, "replica-bad", kWarning, true, "a copy is damaged, missing or out of date"},
     {kChunkDamaged, "chunk-damaged", kError, true, "blocks are damaged in every copy"},
+    {kUnsyncedLost, "unsynced-lost", kWarning, true,
+     "a power cut has taken the unsynced end of a file, or has left blocks half written"},
     {kCopiesDiffer, "copies-differ", kError, true, "copies differ, although each matches its checksums"},
     {kCopied, "copied", kInfo, true, "a missing copy of a chunk was made"},
     {kCoded, "coded", kInfo, true, "a chunk was erasure coded, or got another shape"},

@@ -63,6 +63,7 @@ enum class EventKind {
   kRecoveryFailed,
   kReplicaBad,
   kChunkDamaged,
+  kUnsyncedLost,
   kCopiesDiffer,
   kCopied,
   kCoded,

@@ -9,7 +9,6 @@ namespace {
 bool HasAnswered(const Copy& copy) { return copy.presence == Copy::Presence::kAnswers; }
 bool HasData(const Copy& copy) { return HasAnswered(copy) && copy.holds >= Holds::kUnknown; }
 bool IsEmpty(const Copy& copy) { return HasAnswered(copy) && !HasData(copy); }
-bool HasPerished(const Copy& copy) { return copy.presence == Copy::Presence::kPerished; }
 
 // Returns whether `copy` may bring what the source lacks, and is worth waiting for. The graver the lack, the longer.
 bool IsWorthAwaiting(CopyVerdict::Lack lack, const Copy& copy, const ChunkTerms& chunk) {
@@ -29,7 +28,7 @@ bool IsWorthAwaiting(CopyVerdict::Lack lack, const Copy& copy, const ChunkTerms&
     case kSyncedWrites:
       return is_in(chunk.accept_old ? kDiskMissing : kPerished, kGone) ||
              (HasAnswered(copy) && copy.fitness.failed && IsSuspect(copy.holds));
-    case kWitness: return !chunk.accept_old && is_in(kStuck, kGone) && !HasPerished(copy);
+    case kWitness: return !chunk.accept_old && is_in(kStuck, kGone) && copy.presence != kPerished;
   }
   return false;
 }
@@ -191,7 +190,7 @@ class CopyJudge {
     if (FindAwaited(Lack::kWitness, is_witness)) {
       verdict_.mismatch = Mismatch::kAwaitWitness;
       if (source.blocks.torn) Await(Lack::kWitness, is_witness);
-    } else if (!chunk_.accept_old && !lost_power && alone && Count(HasPerished) > 0) {
+    } else if (!chunk_.accept_old && source.holds == Holds::kCached) {
       verdict_.mismatch = Mismatch::kRefuse;
     }
   }

@@ -10,6 +10,7 @@
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/retired.h"
 #include "metaserver/events/journal.h"
+#include "metaserver/events/paths.h"
 #include "metaserver/placement/replica_list.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
@@ -221,6 +222,11 @@ void Recovery::NoteOldSource(ChunkId chunk, InodeId file, const Member& source) 
                  .chunk = chunk,
                  .inode = file,
                  .server = ServerId(source.replica.server())});
+}
+
+Task<void> Recovery::NotePowerCut(ChunkId chunk, InodeId file, std::string what) {
+  const std::string name = co_await DescribeFile(driver_, store_, file, kRootInode);
+  journal_.Note({.kind = EventKind::kUnsyncedLost, .text = name + what, .chunk = chunk, .inode = file});
 }
 
 // Runs a recovery from the point where its pending version is stored until the new record is durable.
@@ -478,6 +484,11 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
       co_await servers_.Order<pb::SetVersionResponse>(server, pb::SET_VERSION, request, kRaiseTimeout, batched);
   member->raised = done.has_value();
   if (!done) member->error = done.error();
+  if (done && done->accepted_blocks() > 0) {
+    const std::string what = fmt::format(": {} blocks were being written at a power cut, and are kept as they are",
+                                         done->accepted_blocks());
+    background_.Spawn(NotePowerCut(chunk, InodeId(plan->record.inode()), what));
+  }
   if (done && first) {
     if (!source || !done->lost_blocks().empty())
       plan->lost.assign(done->lost_blocks().begin(), done->lost_blocks().end());

@@ -176,6 +176,8 @@ class Recovery : ChunkContext {
   void NoteRaise(ChunkId chunk, const Plan& plan) const;
   void NoteOldSource(ChunkId chunk, InodeId file, const Member& source) const;
   void NoteLost(ChunkId chunk, const Plan& plan);
+  // Records the event that a power cut has taken unsynced writes. `what` follows the name of the file.
+  Task<void> NotePowerCut(ChunkId chunk, InodeId file, std::string what);
 
   // Defined in recovery_freeze.cc.
   Task<void> FreezeAll(Plan* plan, const RecoveryRequest* request);

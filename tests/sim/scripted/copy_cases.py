@@ -215,6 +215,17 @@ def test_a_torn_write_is_accepted_when_the_others_are_removed() -> None:
     written = stage.contents[FILE]
     stage.contents[FILE] = bytes([written[0] ^ 1]) + written[1:]
     await_that("the block is accepted", stage.is_readable)
+    assert FILE in stage.shoal("events", "--kind", "unsynced-lost").stdout
+
+
+def test_damage_in_every_copy_is_not_taken_for_a_torn_write_after_a_kill() -> None:
+    stage = Stage(2, replicas=2)
+    stage.write()
+    with stage.stopped(*stage.chunkservers, how=signal.SIGKILL):
+        for server in stage.chunkservers:
+            stage.flip(server, block=0)
+    assert not stage.is_readable()
+    await_that("the loss is known", lambda: not stage.operate("health", "CHUNKS_LOST"))
 
 
 def test_a_mirror_sends_again_what_no_repair_has_judged_yet() -> None:

@@ -318,6 +318,13 @@ TEST(JudgeCopies, ABadBlockOfTheOnlyReplicaWaitsForARetiredOne) {
   EXPECT_EQ(Judged(all).outcome, Next::kRaise) << "two replicas are witnesses enough";
 }
 
+TEST(JudgeCopies, OnlyAPowerCutExplainsABlockThatFailsItsChecksum) {
+  for (const size_t count : {1, 3}) {
+    EXPECT_EQ(Judged(Copies(count, {.holds = Holds::kCached})).mismatch, Mismatch::kRefuse);
+    EXPECT_EQ(Judged(Copies(count, {.holds = Holds::kSynced})).mismatch, Mismatch::kAccept);
+  }
+}
+
 TEST(JudgeCopies, SuspectOnesDoNotOutvoteAnother) {
   Copies all(3, Restarted(Holds::kUnproven, 7));
   all[2] = Restarted(Holds::kSynced, 8);
