@@ -136,8 +136,13 @@ Task<Status> ServerOps::Start() {
     servers_.registry().AddKnown(std::move(entry), BootNow());
     return {};
   };
-  co_return co_await ScanAll(store_, KeyKind::kServer, load);
+  CO_TRY(co_await ScanAll(store_, KeyKind::kServer, load));
+  // Standbys recognise an old copy among themselves, and metadata that was just restored is old on purpose.
+  unwitnessed_ = !primacy_ && life_.reconciled && !servers_.registry().all().empty();
+  co_return Status();
 }
+
+void ServerOps::Tick() { unwitnessed_ = unwitnessed_ && !servers_.registry().all().empty(); }
 
 // Checks that the registering chunkserver knows of no newer metadata than this metaserver has. If it does, this
 // metaserver is outdated, and refuses all further writes.
@@ -326,6 +331,7 @@ Task<Result<TxnId>> ServerOps::RegisterServer(CallInfo info, const pb::RegisterR
   entry.held = held;
   servers_.reach().Registered(*id, entry.machine, entry.loopback);
   bool restarted = servers_.registry().Register(std::move(entry), connection, BootNow());
+  if (known) unwitnessed_ = false;
   probes_.Registered(*id, request, restarted);
   inventory_.Registered(*id);
   const std::vector<DiskState>& disks = servers_.registry().Find(*id)->disks;

@@ -33,9 +33,10 @@ class Top;
 // ChunkService.
 class ServerOps : ChunkContext {
  public:
-  ServerOps(const ChunkContext& context, RpcContext& rpc, Top& top, Recovery& recovery, BadReplicas& bad,
-            DropSender& drops, Inventory& inventory)
+  ServerOps(const ChunkContext& context, bool& unwitnessed, RpcContext& rpc, Top& top, Recovery& recovery,
+            BadReplicas& bad, DropSender& drops, Inventory& inventory)
       : ChunkContext(context),
+        unwitnessed_(unwitnessed),
         rpc_(rpc),
         top_(top),
         recovery_(recovery),
@@ -45,6 +46,8 @@ class ServerOps : ChunkContext {
   void Register();
   // Loads the recorded chunkservers from the database into the registry.
   Task<Status> Start();
+  // Ends the wait for a first registration (FileSystem::unwitnessed) if the operator has removed all chunkservers.
+  void Tick();
 
  private:
   Task<Result<TxnId>> RegisterServer(CallInfo info, const pb::RegisterRequest& request, pb::RegisterResponse& response);
@@ -75,6 +78,7 @@ class ServerOps : ChunkContext {
   Status CheckNewest(const pb::RegisterRequest& request) const;
   Task<Result<ServerId>> RecordServer(const pb::RegisterRequest* request, uint64_t* create_floor);
 
+  bool& unwitnessed_;  // that of FileSystem, which only this class changes
   RpcContext& rpc_;
   Top& top_;
   Recovery& recovery_;

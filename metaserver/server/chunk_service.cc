@@ -88,7 +88,7 @@ struct ChunkParts final : ChunkRecords::Listener {
         tree_sync(context, recovery),
         inventory_judge(context, bad, copier, reconciler, unknown, adopter),
         inventory(context, inventory_judge, bad, reconciler),
-        server_ops(context, c.env.rpc, c.top, recovery, bad, drops, inventory),
+        server_ops(context, c.file_system.unwitnessed, c.env.rpc, c.top, recovery, bad, drops, inventory),
         admin(context, repairer),
         set_copies(context, c.file_system.default_copies, repairer),
         chunk_settings(context),
@@ -328,6 +328,7 @@ class ChunkService final : public ChunkHooks {
     parts_.watch.Tick();
     parts_.scheduler.Tick(std::chrono::steady_clock::now(), parts_.servers.registry().live_count(BootNow()));
     if (parts_.background.stopping()) return;
+    parts_.server_ops.Tick();
     parts_.load.Tick();
     parts_.drops.Tick(hand_in_.holding());
     // Start no background work while clients replay lost changes, which may show that a chunk is being written.

@@ -15,6 +15,15 @@
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
+namespace {
+
+// Returns false for the methods that keep up a session, and for those that operators need to run the cluster.
+bool IsAboutFiles(pb::Method method) {
+  const bool by_clients = IsForClientKeys(method) || HasTrait(method, kReadsSnapshots);
+  return by_clients && !HasTrait(method, kDuringHandIn) && !HasTrait(method, kForMonitors) && method != pb::CLOSE_SESSION;
+}
+
+}  // namespace
 
 Admission::Admission(const CoreContext& context, Sessions& sessions, HandIn& hand_in, Leases& leases, Mode& mode,
                      ClientKeys& client_keys)
@@ -41,6 +50,11 @@ Status Admission::Passes(Check check, const Applicant& applicant, View* view) {
     case Check::kRunning:
       if (driver_.stopping()) return Fail(ErrorCode::kNotReady, "the metaserver is stopping");
       break;
+    case Check::kAge:
+      if (!file_system_.unwitnessed || !IsAboutFiles(applicant.method)) break;
+      return Fail(ErrorCode::kNotReady,
+                  "the metaserver serves no files until a chunkserver has confirmed that its metadata is current: start "
+                  "the chunkservers, and see 'shoal health'");
     case Check::kSession: return CheckSession(applicant.call->caller(), applicant.method);
     case Check::kKey: return CheckKey(applicant.connection->rights(), applicant);
     case Check::kRecipe: return CheckRecipe(applicant);

@@ -61,6 +61,9 @@ struct FileSystem {
   // Transactions with a higher number than this may have been lost in a crash, so clients replay their requests
   // (sessions/hand_in.h). Reset once that replay has finished.
   std::optional<TxnId> hand_in_above;
+  // This metaserver has no standbys, and none of its chunkservers has registered since it started. Only they would know
+  // if its data directory had been rolled back.
+  bool unwitnessed = false;
   int64_t created_ns = 0;
   uint64_t hash_seed = 0;
   uint32_t hash_bits = 55;      // width of the hash of a directory entry's name; tests lower it to force collisions

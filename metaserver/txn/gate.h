@@ -33,6 +33,9 @@ enum class Stage {
 enum class Check : uint8_t {
   kNone,
   kRunning,  // the metaserver is not stopping
+  // Refuses a request about files while the metadata may be an old copy that no chunkserver has yet had the chance to
+  // expose (FileSystem::unwitnessed).
+  kAge,
   // Checks that the caller's session is alive, and renews it. Also refuses a request that would modify a snapshot.
   kSession,
   // If the caller uses a restricted client key, checks that the key is valid and that the session belongs to it. If the
@@ -64,21 +67,21 @@ inline constexpr auto kAdmissionRules = [] {
   using enum Check;
   // clang-format off
   return std::to_array<AdmissionRules>({
-    // held in_turn  kArrived           kParsed                     kWaited     kAttempt  kCommit
-    // kRequest
-    {true,  true,  {{{},                {kRunning, kSession, kKey}, {kSession}, {kReach}, {kLeases, kStore, kMode}}}},
-    // kTaskRequest
-    {true,  true,  {{{kRunning, kMode}, {kKey, kSession},           {kSession}, {kReach}, {}}}},
-    // kLocal
-    {true,  true,  {{{},                {kSession},                 {kSession}, {kReach}, {kLeases, kStore, kMode}}}},
-    // kLocalTask
-    {true,  false, {{{},                {kSession},                 {},         {},       {}}}},
-    // kReplay
-    {false, false, {{{},                {kSession, kRecipe},        {kSession}, {kReach}, {kStore}}}},
-    // kOnBehalf
-    {false, false, {{{},                {},                         {},         {},       {kLeases, kStore}}}},
-    // kInternal
-    {false, false, {{{},                {},                         {},         {},       {kStore}}}},
+  // held in_turn kArrived                kParsed                     kWaited     kAttempt  kCommit
+  // kRequest
+  {true, true, {{{kAge},                  {kRunning, kSession, kKey}, {kSession}, {kReach}, {kLeases, kStore, kMode}}}},
+  // kTaskRequest
+  {true, true, {{{kRunning, kMode, kAge}, {kKey, kSession},           {kSession}, {kReach}, {}}}},
+  // kLocal
+  {true, true, {{{},                      {kSession},                 {kSession}, {kReach}, {kLeases, kStore, kMode}}}},
+  // kLocalTask
+  {true, false, {{{},                     {kSession},                 {},         {},       {}}}},
+  // kReplay
+  {false, false, {{{},                    {kSession, kRecipe},        {kSession}, {kReach}, {kStore}}}},
+  // kOnBehalf
+  {false, false, {{{},                    {},                         {},         {},       {kLeases, kStore}}}},
+  // kInternal
+  {false, false, {{{},                    {},                         {},         {},       {kStore}}}},
   });
   // clang-format on
 }();

@@ -77,5 +77,22 @@ def test_a_standby_that_copies_follows_the_log() -> None:
     assert all(map(stage.is_readable, names))
 
 
+def test_a_lone_metaserver_serves_no_files_before_a_chunkserver_is_back() -> None:
+    stage = Stage(2, replicas=2)
+    stage.write()
+    with stage.stopped(*stage.chunkservers):
+        stage.restart("metaserver")
+        refusal = stage.shoal("ls", "shoal:/")
+        assert refusal.returncode != 0 and "start the chunkservers" in refusal.stdout, refusal.stdout
+        assert not stage.operate("health", "NO_SERVERS")
+    assert stage.is_readable()
+    stage.stop(*stage.chunkservers)
+    stage.restart("metaserver")
+    time.sleep(10)
+    for server in stage.chunkservers:
+        stage.must("remove", server, "--force")
+    stage.must("ls", "shoal:/")
+
+
 if __name__ == "__main__":
     main(globals())
