@@ -68,7 +68,8 @@ Task<Result<Typed<pb::ReadTableResponse>>> OwnSource::ReadTable(const pb::ReadTa
 }
 
 Task<Result<Typed<pb::ReadChunkResponse>>> OwnSource::ReadChunk(const pb::ReadChunkRequest& request) const {
-  const Service::Content content{ChunkVersion{request.version()}, request.part()};
+  const Service::Content content{
+      .version = ChunkVersion{request.version()}, .part = request.part(), .unproven_too = true};
   const auto priority = request.background() ? DiskQueue::Priority::kBackground : DiskQueue::Priority::kClient;
   CO_TRY_ASSIGN(ReadBlocks blocks, co_await service->ReadBlocksOf(replica, content, request.offset(), request.length(),
                                                                   true, true, priority));

@@ -88,9 +88,12 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
   }
   if (!blocks && blocks.error().code == ErrorCode::kCorrupt) {
     OnQueue again(loop_, replica->disk.work().For(replica->chunk).By(who), [&]() -> Result<ReadBlocks> {
-      if (!node_.store->trust().Mend(replica, *file)) return std::move(blocks);
+      const bool mended = node_.store->trust().Mend(replica, *file);
       std::shared_lock io(replica->io);
-      return file->Read(offset, length, ReplicaFile::Wait::kYes, verify);
+      if (mended) blocks = file->Read(offset, length, ReplicaFile::Wait::kYes, verify);
+      if (blocks || !content.part || !content.unproven_too) return std::move(blocks);
+      Result<ReadBlocks> unproven = file->ReadUnproven(offset, length);
+      return std::move(unproven ? unproven : blocks);
     });
     blocks = co_await again;
   }
@@ -123,7 +126,7 @@ Task<void> Service::ReadChunk(Request request) {
   // are sent. Only clients are refused data that may be outdated: a chunkserver knows which of those blocks it may use
   // (see Copying).
   bool verify = request.connection()->peer_role() == pb::ROLE_CHUNKSERVER;
-  const Content content{ChunkVersion{message.version()}, message.part()};
+  const Content content{.version = ChunkVersion{message.version()}, .part = message.part(), .unproven_too = true};
   const auto priority = message.background() ? DiskQueue::Priority::kBackground : DiskQueue::Priority::kClient;
   const Requester who = RequesterOf(*request.connection(), message.origin());
   Result<ReadBlocks> blocks =

@@ -82,6 +82,9 @@ class Service {
     ChunkVersion version{};  // zero matches any version
     uint32_t part = 0;
     bool in_doubt_too = false;  // read the checksum table even if a crash may have lost writes
+    // Of a part, also read blocks whose checksums it has lost. The reader can prove them by those of the chunk's
+    // writer.
+    bool unproven_too = false;
   };
   // The state and answer of one order from the metaserver, kept in case the order is sent again.
   struct OrderState {

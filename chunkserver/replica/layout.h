@@ -13,6 +13,7 @@
 #include <span>
 #include <string>
 
+#include "common/base/checksum.h"
 #include "common/base/ids.h"
 #include "common/base/limits.h"
 #include "common/base/result.h"
@@ -125,7 +126,6 @@ struct TablePage {
   bool Blank() const;
 };
 static_assert(sizeof(TablePage) == 4096);
-inline constexpr uint64_t kUnreadable = ~uint64_t{0};  // an entry that no block matches
 // Of all kBlocksPerChunk entries of a file: equal for equal files.
 uint64_t DigestOfEntries(std::span<const uint64_t> table);
 

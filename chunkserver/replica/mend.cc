@@ -64,6 +64,16 @@ Result<uint32_t> ReplicaFile::Mend(bool all) {
   return mended + 1;
 }
 
+Result<ReadBlocks> ReplicaFile::ReadUnproven(uint32_t offset, uint32_t length) {
+  TRY(CheckHeader(Wait::kYes));
+  const Result<std::vector<uint64_t>> entries = ReadTableRange(offset / kBlockSize, length / kBlockSize);
+  if (entries && !std::ranges::contains(*entries, kUnreadable))
+    return Fail(ErrorCode::kCorrupt, "the blocks have their checksums");
+  ReadBlocks blocks{Buffer::Allocate(length), std::vector<uint64_t>(length / kBlockSize, kUnreadable)};
+  TRY(ReadData(offset, {blocks.data.mutable_data(), length}, Wait::kYes));
+  return blocks;
+}
+
 // Behind the end of a file that was cut off there are zeros. The bytes that are there.
 Result<size_t> ReplicaFile::ReadWithZeros(uint64_t offset, std::span<uint8_t> into) {
   TRY_ASSIGN(size_t n, file_->Read(offset, into));

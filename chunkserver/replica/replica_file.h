@@ -117,6 +117,8 @@ class ReplicaFile {
   // mismatch is kCorrupt, `bad_block` says where). `direct`, with Wait::kYes: the data may bypass the page cache.
   Result<ReadBlocks> Read(uint32_t offset, uint32_t length, Wait wait, bool verify, uint32_t* bad_block = nullptr,
                           DirectIo* direct = nullptr);
+  // Reads blocks whose checksums are lost, and gives them kUnreadable. Fails with kCorrupt if the table has them all.
+  Result<ReadBlocks> ReadUnproven(uint32_t offset, uint32_t length);
   // Whether the page cache lacks some of it, and this is the first call for the region where it begins. At any time.
   bool IsFirstColdRead(uint32_t offset, uint32_t length);
   // Begins to bring the data of a region into the page cache.

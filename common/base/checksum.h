@@ -19,4 +19,7 @@ inline uint64_t BlockChecksum(const void* data, size_t size) {
   return sum ? sum : 1;
 }
 
+// Stands in a checksum table for a checksum that is lost, or for a block that is. No block matches it.
+inline constexpr uint64_t kUnreadable = ~uint64_t{0};
+
 }  // namespace shoal

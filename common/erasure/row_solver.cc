@@ -41,7 +41,9 @@ void RowSolver::Add(PartRange range, PartBlocks blocks) {
     if (row.solved || row.known[part]) continue;
     const uint64_t sum = stripe_.IsParity(part) ? blocks.checksums[i] : WritersChecksum(part, number);
     const uint8_t* block = sum == 0 ? kHoleBlock.data() : blocks.data.data() + size_t{i} * kBlockSize;
-    if (sum != 0 && BlockChecksum(block, kBlockSize) != sum) {
+    // A parity block whose checksum is lost may still be right. Decode checks what it yields.
+    const bool unproven = stripe_.IsParity(part) && sum == kUnreadable;
+    if (sum != 0 && !unproven && BlockChecksum(block, kBlockSize) != sum) {
       wrong_.set(part);
       continue;
     }

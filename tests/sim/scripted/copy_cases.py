@@ -7,6 +7,7 @@ import time
 
 import world
 from support.wait import await_that
+from history.stamps import BLOCK
 from stage import FILE, Stage, main
 
 
@@ -226,6 +227,31 @@ def test_damage_in_every_copy_is_not_taken_for_a_torn_write_after_a_kill() -> No
             stage.flip(server, block=0)
     assert not stage.is_readable()
     await_that("the loss is known", lambda: not stage.operate("health", "CHUNKS_LOST"))
+
+
+def _lose_checksums_of_a_part(number: int) -> None:
+    """Destroys a page of that part's checksum table, and a block of another part that only the first can replace."""
+    stage = Stage(4, replicas=2)
+    stage.must("policy", "set", "shoal:/", "--code", "2+1")
+    stage.write(size=4 << 20)
+    stage.must("policy", "apply", f"shoal:{FILE}", "--wait")
+    await_that("the copies are gone", lambda: all(piece.part for piece in stage.pieces()))
+    parts = {piece.part: piece for piece in stage.pieces()}
+    with stage.stopped(*stage.chunkservers):
+        stage.disks[parts[number].server].rot(parts[number].path, 3 * BLOCK, os.urandom(BLOCK))
+        stage.flip(parts[2].server, block=5)
+    assert stage.is_readable()
+    stage.operate("scrub")
+    await_that("both parts are rebuilt", lambda: stage.is_well() and stage.operate("scrub"))
+    assert stage.is_readable()
+
+
+def test_a_data_block_outlives_its_checksum() -> None:
+    _lose_checksums_of_a_part(1)
+
+
+def test_a_parity_block_outlives_its_checksum() -> None:
+    _lose_checksums_of_a_part(3)
 
 
 def test_a_mirror_sends_again_what_no_repair_has_judged_yet() -> None:
