@@ -34,7 +34,7 @@ add_library(shoal_metaserver STATIC
   registry/disk_sums.cc registry/room_totals.cc registry/server_picker.cc registry/server_watch.cc
   registry/order_batches.cc
   chunks/chunk_settings.cc chunks/kept.cc chunks/load_watch.cc
-  chunks/records.cc chunks/retired.cc chunks/turn.cc chunks/writers.cc
+  chunks/records.cc chunks/retired.cc chunks/turn.cc chunks/unsynced_end.cc chunks/writers.cc
   recovery/bad_replicas.cc recovery/builder.cc recovery/converter.cc recovery/converter_freeze.cc recovery/recovery.cc
   recovery/recovery_commit.cc recovery/recovery_freeze.cc recovery/recovery_retired.cc recovery/recovery_source.cc
   recovery/recovery_verdict.cc recovery/replica_copy.cc

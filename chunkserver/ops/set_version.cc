@@ -261,6 +261,10 @@ Task<Status> Service::RaiseVersion(std::shared_ptr<Replica> replica, const pb::S
   }
   OnQueue raise(loop_, queue, [&] {
     if (message.want_digest()) response->set_digest(ReadDigest(*replica, **file));
+    if (message.want_nonzero_end()) {
+      const std::shared_lock io(replica->io);
+      if (const Result<uint32_t> end = (*file)->FindNonzeroEnd()) response->set_nonzero_end(*end);
+    }
     return RaiseOnDisk(*node_.store, replica, *file, version, message.lease(), whole, shares);
   });
   CO_TRY(co_await raise);

@@ -7,6 +7,7 @@
 #include "chunkserver/replica/replica_file.h"
 #include "chunkserver/replica/table_editor.h"
 #include "common/base/checksum.h"
+#include "common/cluster/nonzero_end.h"
 
 namespace shoal {
 
@@ -105,6 +106,15 @@ Result<uint32_t> ReplicaFile::Accept(const std::vector<uint32_t>& blocks) {
   TRY(table.Flush());
   Edited(table.effect().table_pages);
   return accepted;
+}
+
+Result<uint32_t> ReplicaFile::FindNonzeroEnd() {
+  TRY_ASSIGN(const std::vector<uint64_t> table, ReadShortTable());
+  const auto last = std::find_if_not(table.rbegin(), table.rend(), IsZeroBlock);
+  if (last == table.rend()) return 0;
+  const auto block = static_cast<uint32_t>(table.rend() - last - 1);
+  Page data;
+  return block * kBlockSize + (ReadBlock(block, *last, data) ? static_cast<uint32_t>(NonzeroEnd(data)) : kBlockSize);
 }
 
 Status ReplicaFile::KeepLost(const std::vector<uint32_t>& blocks) {

@@ -187,6 +187,8 @@ class ReplicaFile {
   // Takes what these blocks hold for right: they get its checksum, but for those that Mend has made unreadable, and
   // those that were lost before. The number of those that did. A write.
   Result<uint32_t> Accept(const std::vector<uint32_t>& blocks);
+  // The offset behind the last byte that is not zero. A block that is damaged counts as if it had no zeros.
+  Result<uint32_t> FindNonzeroEnd();
   // These blocks do not match their checksums, and nobody is writing them. Durable when it returns, until they are
   // written: no power cut makes them right.
   Status KeepLost(const std::vector<uint32_t>& blocks);

@@ -48,6 +48,17 @@ uint32_t EndOfData(const InodeState& state, uint64_t index, const Location& loca
   return static_cast<uint32_t>(std::clamp<uint64_t>(known, begin, end));
 }
 
+// Removes from `payload`, which was read at `offset`, what lies beyond the file's end. A read may learn on its way that
+// a power cut has shortened the file.
+void CutToSize(const InodeState& state, uint64_t offset, Payload* payload) {
+  uint64_t left = std::max(state.size(), offset) - offset;
+  for (Buffer& part : *payload) {
+    if (part.size() > left) part = part.Slice(0, left);
+    left -= part.size();
+  }
+  while (!payload->empty() && payload->back().empty()) payload->pop_back();
+}
+
 // Returns whether `code` is a chunkserver's way of saying that its replica is missing, corrupt or unreadable.
 bool SaidToBeBad(ErrorCode code) {
   return code == ErrorCode::kNoReplica || code == ErrorCode::kCorrupt || code == ErrorCode::kIo;
@@ -105,6 +116,7 @@ Task<Result<Payload>> Reader::Read(StatePtr state, uint64_t offset, size_t lengt
   }
   if (ranges.size() == 1) {
     Result<Payload> one = co_await ReadAnywhere(state, ranges[0].index, ranges[0].begin, ranges[0].end);
+    if (one) CutToSize(*state, offset, &*one);
     co_return one;
   }
   if (!cache_ || !cache_->HasChecksums(*state, offset)) {
@@ -120,6 +132,7 @@ Task<Result<Payload>> Reader::Read(StatePtr state, uint64_t offset, size_t lengt
     if (!result) co_return Fail(std::move(result).error());
     for (Buffer& part : *result) payload.push_back(std::move(part));
   }
+  CutToSize(*state, offset, &payload);
   co_return payload;
 }
 

@@ -66,7 +66,8 @@ struct InodeState {
   // The chunks that all replicas have synced since this client's last write to them. The next FSYNC reports them to the
   // metaserver. Cleared when the lease ends, since other clients may then write to them.
   std::set<ChunkId> synced;
-  uint64_t raises = 0;  // how often a chunk's version rose while the chunk had unsynced writes
+  uint64_t size_before_loss = 0;  // from the last GetExtentsResponse
+  uint64_t raises = 0;            // how often a chunk's version rose while the chunk had unsynced writes
   // The value of LeaseBook::Now just before the last FSYNC, if that was sent under the exclusive lease and found no
   // chunks left to sync. Otherwise 0.
   uint64_t alone_since = 0;

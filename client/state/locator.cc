@@ -110,6 +110,7 @@ Task<Status> Locator::Fetch(StatePtr state, uint64_t first, uint64_t count) {
   if (!response) co_return Fail(std::move(response).error());
   state->locations.Trim();
   if (response->has_attr()) ApplyAttr(*state, core_.AttrOf(response->attr(), since));
+  state->size_before_loss = response->size_before_loss();
   state->locations.SetHoles(first, count);
   for (const pb::Extent& extent : response->extents()) {
     LocationPtr known = state->locations.Find(extent.index());

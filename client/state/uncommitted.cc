@@ -70,6 +70,21 @@ void Uncommitted::Arrive(uint64_t index, ChunkId chunk, bool first) {
   ++sent.changes;
 }
 
+void Uncommitted::NoteEnd(uint64_t index, uint64_t begin, uint64_t nonzero_end, uint64_t size) {
+  SentChunk& sent = sent_[index];
+  sent.overwrote |= begin < std::max(size, sent.nonzero_end);
+  sent.nonzero_end = std::max(sent.nonzero_end, nonzero_end);
+}
+
+uint64_t Uncommitted::Commit::NonzeroEnd() const {
+  uint64_t last = 0;
+  for (const auto& [index, sent] : chunks) {
+    if (sent.overwrote) return 0;
+    if (sent.nonzero_end <= end) last = std::max(last, sent.nonzero_end);
+  }
+  return last;
+}
+
 void Uncommitted::CountBlocks(uint64_t index, ChunkVersion version, uint64_t number, uint32_t blocks) {
   SentChunk& sent = sent_[index];
   const std::pair place(version.value, number);
@@ -192,7 +207,8 @@ void Uncommitted::Inherit(JournalEntry entry, SteadyTime now) {
   sent = {.chunk = ChunkId(record.chunk),
           .applied = record.applied != 0,
           .first = record.first != 0,
-          .torn = record.torn != 0};
+          .torn = record.torn != 0,
+          .overwrote = true};
   if (record.blocks != 0) sent.blocks = static_cast<uint32_t>(record.blocks - 1);
   if (sent.torn) Apply(now);
   sent_records_[record.index] = std::move(entry);

@@ -26,6 +26,9 @@ struct SentChunk {
   // it has reported none.
   std::optional<uint32_t> blocks;
   std::pair<uint32_t, uint64_t> counted;  // chunk version and write number that `blocks` is from
+  // The file offset behind a byte of these writes that is not zero, as late as possible; 0 if none is known.
+  uint64_t nonzero_end = 0;
+  bool overwrote = false;  // these writes may have replaced earlier bytes
   bool under_way = false;  // only in a Commit's copy: the commit may not cover all writes that were sent to the chunk
 };
 
@@ -93,6 +96,9 @@ class Uncommitted {
   void Apply(uint64_t end, SteadyTime now);
   // Records that the chunkservers have applied a write to this chunk. `first` says that the chunk held no data before.
   void Arrive(uint64_t index, ChunkId chunk, bool first);
+  // Records what an applied write to chunk `index` has put at the file's end. It begins at file offset `begin`, and
+  // `nonzero_end` is as in SentChunk. `size` is the file's committed size.
+  void NoteEnd(uint64_t index, uint64_t begin, uint64_t nonzero_end, uint64_t size);
   // Records how many of the chunk's blocks hold data, as the reply to write `number` at chunk `version` reported it.
   // Does nothing if the reply to a later write has already reported a count.
   void CountBlocks(uint64_t index, ChunkVersion version, uint64_t number, uint32_t blocks);
@@ -118,6 +124,8 @@ class Uncommitted {
     int64_t mtime_ns = 0;
     bool kill_set_ids = false;
     std::map<uint64_t, SentChunk> chunks;  // keyed by the chunk's index in the file
+
+    uint64_t NonzeroEnd() const;  // for CommitWriteRequest
   };
   // Starts a commit of the size StoredEnd(unstored). What has been applied beyond that size stays pending, as of `now`.
   Commit Begin(uint64_t unstored = UINT64_MAX, SteadyTime now = {});

@@ -49,9 +49,9 @@ Task<Status> LossCheck::CheckFile(StatePtr state, TxnId doubt_txn, bool report) 
   if (!old.empty()) {
     // Bytes that another client has truncated away are not lost, so learn the file's current size and don't check past
     // it. The size comes with the reply to a request for a chunk's location, which the metaserver allows a writer to
-    // make even if the file has been moved meanwhile.
+    // make even if the file has been moved meanwhile. A size that the power cut itself has lowered excuses nothing.
     CO_TRY(co_await locator_.Refetch(state, old.front()->index));
-    state->writers.ForgetUnstable(state->size(), UINT64_MAX);
+    state->writers.ForgetUnstable(std::max(state->size(), state->size_before_loss), UINT64_MAX);
   }
   for (const auto& chunk : old) {
     if (Status kept = co_await CheckChunk(state, chunk, doubt_txn, report); !kept) all = kept;

@@ -87,6 +87,7 @@ pb::CommitWriteRequest Writer::RequestFor(const InodeState& state, Uncommitted::
   request.set_mtime_ns(commit.mtime_ns);
   request.set_kill_suid_sgid(commit.kill_set_ids);
   request.set_all_chunks(true);
+  request.set_nonzero_end(commit.NonzeroEnd());
   request.set_overwrites(!state.held.empty());
   request.mutable_editors()->Add(state.uncommitted.editors().begin(), state.uncommitted.editors().end());
   for (auto& [index, sent] : commit.chunks) {

@@ -4,6 +4,7 @@
 #include "client/session/reply_timeout.h"
 #include "client/write/writer.h"
 #include "common/base/limits.h"
+#include "common/cluster/nonzero_end.h"
 
 namespace shoal::client {
 namespace {
@@ -33,6 +34,27 @@ pb::WriteSource SourceFor(const WriteOp& op, ServerId server) {
   source.set_proof(place.proof);
   source.set_instance(place.instance.value);
   return source;
+}
+
+// Returns the offset in the chunk behind a byte of `op` that is not zero, or 0 if it finds none near the end. For a
+// copy between chunkservers, it can tell only that some byte of a block is not zero, and assumes the first.
+uint32_t NonzeroEndOf(const WriteOp& op) {
+  constexpr size_t kMostZeros = 16 << 10;  // more than the padding of an archive
+  if (op.source) {
+    const auto last = std::find_if_not(op.checksums.rbegin(), op.checksums.rend(), IsZeroBlock);
+    return last == op.checksums.rend()
+               ? 0
+               : op.begin + static_cast<uint32_t>(op.checksums.rend() - last - 1) * kBlockSize + 1;
+  }
+  size_t left = std::min<size_t>(op.segments.back().second, kMostZeros);
+  uint32_t end = op.end;
+  for (auto part = op.payload.rbegin(); part != op.payload.rend() && left > 0; ++part) {
+    const std::span<const uint8_t> bytes = part->bytes().last(std::min(left, part->size()));
+    end -= static_cast<uint32_t>(bytes.size());
+    left -= bytes.size();
+    if (const size_t found = NonzeroEnd(bytes)) return end + static_cast<uint32_t>(found);
+  }
+  return 0;
 }
 
 bool Overlap(const WriteOp& a, const WriteOp& b) {
@@ -342,6 +364,8 @@ void Writer::Applied(const StatePtr& state, ChunkWriter& writer, const WriteOpPt
   core_.bytes_written.Add(op->bytes);
   const bool first = op->kind == pb::WRITE_DATA && !location->written;
   state->uncommitted.Arrive(writer.index, location->chunk, first);
+  const uint64_t start = writer.index * kChunkSize, nonzero_end = NonzeroEndOf(*op);
+  state->uncommitted.NoteEnd(writer.index, start + op->begin, nonzero_end ? start + nonzero_end : 0, state->attr.size);
   if (answer.has_blocks())
     state->uncommitted.CountBlocks(writer.index, location->version, answer.number(), answer.blocks());
   if (first) state->locations.MarkWritten(writer.index, *location);

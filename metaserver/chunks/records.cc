@@ -2,6 +2,7 @@
 
 #include "metaserver/chunks/kept.h"
 #include "metaserver/chunks/retired.h"
+#include "metaserver/chunks/unsynced_end.h"
 #include "metaserver/db/backup_marks.h"
 #include "metaserver/events/journal.h"
 #include "metaserver/namespace/versions.h"
@@ -148,6 +149,7 @@ Status ChunkRecords::DropExtent(View& view, InodeId id, uint64_t index) {
   view.Delete(ExtentKey(id, index));
   if (inode) {
     auto* changed = view.MutableInode(id);
+    if (written) MakeSizeFirm(changed);
     if (changed->extents()) changed->set_extents(changed->extents() - 1);
     if (written && changed->written_chunks()) changed->set_written_chunks(changed->written_chunks() - 1);
     changed->set_counted_chunks(changed->counted_chunks() - std::min(changed->counted_chunks(), counted));

@@ -301,6 +301,7 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
   TRY_ASSIGN(plan->order, view.NewOrder());
   auto* changed = view.MutableChunk(request.chunk);
   plan->untouched = changed->pending_version() == 0;
+  plan->resumes = !plan->untouched;
   plan->new_version = std::max({changed->version(), changed->pending_version(), VersionFloor(life_)}) + 1;
   changed->set_pending_version(plan->new_version);
   plan->lease_before = changed->lease();
@@ -342,6 +343,10 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
   ChooseTrust(request->chunk, *source, away, plan);
   if (plan->doubtful) NoteDoubt(request->chunk);
   plan->from_suspect = IsSuspect(source->holds);
+  // What an old copy lacks may come back with a better one, and restored metadata does not know the later writes. In
+  // both cases the file keeps its size.
+  plan->seeks_end =
+      (plan->doubtful || plan->resumes) && !plan->from_suspect && !plan->restored_version && plan->record.written();
   CO_TRY_ASSIGN(source, co_await RaiseSource(plan, request, source));
   missing_blocks_.erase(request->chunk);
   if (verdict.may_be_old) NoteOldSource(request->chunk, InodeId(plan->record.inode()), *source);
@@ -474,6 +479,7 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   request.set_verify(!plan->record.lost_blocks().empty() || member->retired);
   request.set_table_is_current(member->verified() || plan->mismatch == CopyVerdict::Mismatch::kRefuse);
   request.set_want_digest(first);
+  request.set_want_nonzero_end(first && plan->seeks_end);
   request.set_order(plan->order);
   request.set_lease(plan->lease);
   // Given the source's digest, an equal replica need not contact the source. Allow that only for batched background
@@ -494,6 +500,7 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
       plan->lost.assign(done->lost_blocks().begin(), done->lost_blocks().end());
     plan->digest = done->digest() ? done->digest() : kUnknownDigest;
     if (done->has_blocks()) plan->blocks = done->blocks();
+    if (done->has_nonzero_end()) plan->nonzero_end = done->nonzero_end();
   }
 }
 

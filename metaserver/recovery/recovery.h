@@ -18,6 +18,8 @@
 
 namespace shoal::meta {
 
+class Leases;
+
 // The parameters of one recovery.
 struct RecoveryRequest {
   ChunkId chunk;
@@ -69,6 +71,8 @@ RecoveryRequest RecoveryOfInDoubt(const pb::ReplicaReport& replica);
 // nowhere, the recovery fails while an absent server may still bring it back. Otherwise it goes on, and the block stays
 // unreadable (KnownDamage::lost_blocks).
 //
+// If a power cut has taken the unsynced end of the chunk's file, the recovery shortens the file (unsynced_end.h).
+//
 // A recovery for writing turns an erasure-coded chunk back into replicas; any other leaves such a chunk alone.
 //
 // Only one recovery runs per chunk; a second caller waits for it. Errors include kNotFound (no such chunk),
@@ -76,7 +80,8 @@ RecoveryRequest RecoveryOfInDoubt(const pb::ReplicaReport& replica);
 // time). Namespace thread; owner: ChunkService.
 class Recovery : ChunkContext {
  public:
-  Recovery(const ChunkContext& context, Converter& converter) : ChunkContext(context), converter_(converter) {}
+  Recovery(const ChunkContext& context, Leases& leases, Converter& converter)
+      : ChunkContext(context), leases_(leases), converter_(converter) {}
   // Runs a recovery. With `request.no_space`, sets `*cramped` if replicas on full disks had to be kept.
   Task<Status> Recover(RecoveryRequest request, bool* cramped = nullptr);
   // Converts a chunk between replicas and erasure-coded parts (converter.h). After an error, the chunk keeps its old
@@ -148,6 +153,10 @@ class Recovery : ChunkContext {
     bool doubtful = false;           // unsynced writes may have been lost
     bool from_suspect = false;       // the source replica may be an old copy
     bool trusting = false;           // take blocks that nobody else has from replicas whose server was killed
+    bool resumes = false;            // an earlier attempt has failed, and may have ended the source's doubt
+    // Whether to ask the source where its zeros begin, since they may stand for lost writes, and its answer.
+    bool seeks_end = false;
+    std::optional<uint32_t> nonzero_end;
     CopyVerdict::Mismatch mismatch = CopyVerdict::Mismatch::kAccept;
     SteadyTime deadline;
     Run* run = nullptr;
@@ -205,11 +214,14 @@ class Recovery : ChunkContext {
   void ReviseRetired(const Plan& plan, pb::ChunkRecord* record) const;
   void KeepLagging(const Plan& plan, std::vector<pb::ReplicaRecord>* replicas) const;
   Status Commit(View& view, const RecoveryRequest& request, const Plan& plan);
+  Status CommitLostEnd(View& view, ChunkId chunk, const Plan& plan);
+  Task<void> TellLostEnd(ChunkId chunk, InodeId file, uint64_t before, uint64_t size);
   bool HasSilentWriter(const pb::ChunkRecord& record) const;
   bool ForgetLapsed(pb::ChunkRecord* record);
   Status PlaceAnew(View& view, const Plan& plan, uint32_t copies, InstanceId leaves,
                    std::vector<pb::ReplicaRecord>* replicas);
 
+  Leases& leases_;
   Converter& converter_;
   // Limits how many batched recoveries continue per iteration of the event loop, since thousands may finish a step
   // together.

@@ -5,10 +5,13 @@
 #include "metaserver/chunks/kept.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/retired.h"
+#include "metaserver/chunks/unsynced_end.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/room.h"
+#include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/txn/background.h"
 
 namespace shoal::meta {
 namespace {
@@ -158,6 +161,30 @@ void Recovery::KeepLagging(const Plan& plan, std::vector<pb::ReplicaRecord>* rep
   }
 }
 
+// Shortens the chunk's file if its end is lost. That happens in the recovery's own batch, so that every reader who
+// learns the chunk's new version learns the new size with it.
+Status Recovery::CommitLostEnd(View& view, ChunkId chunk, const Plan& plan) {
+  if (!plan.nonzero_end) return {};
+  TRY_ASSIGN(const std::optional<uint64_t> before, CutLostEnd(view, chunk, *plan.nonzero_end));
+  if (!before) return {};
+  const InodeId file(plan.record.inode());
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(file));
+  view.OnApplied([this, chunk, file, before = *before, size = inode->size()](TxnId) {
+    background_.Spawn(TellLostEnd(chunk, file, before, size));
+  });
+  return {};
+}
+
+// Recalls the leases on a file that was shortened. That can't come first: to answer, a holder may need the recovery.
+Task<void> Recovery::TellLostEnd(ChunkId chunk, InodeId file, uint64_t before, uint64_t size) {
+  co_await background_.loop().Yield();  // out of the operation that has started this task
+  auto recall = [&](View& view) { return leases_.Change(view, SessionId(), file); };
+  (void)co_await driver_.Execute(recall);  // fails only if the metaserver stops, which ends all leases
+  const std::string what = fmt::format(": a power cut has taken its last {} bytes, which were not synced; {} are left",
+                                       before - size, size);
+  co_await NotePowerCut(chunk, file, what);
+}
+
 Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& plan) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(request.chunk));
   if (!record)
@@ -215,7 +242,7 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
   // checks for further surplus itself.
   const Redundancy after = Redundancy::AsRecorded(*changed);
   if (after.missing() > 0 || (after.surplus() > 0 && !request.surplus)) records_.PutWork(view, request.chunk);
-  return {};
+  return CommitLostEnd(view, request.chunk, plan);
 }
 
 }  // namespace shoal::meta

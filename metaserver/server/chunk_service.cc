@@ -69,7 +69,7 @@ struct ChunkParts final : ChunkRecords::Listener {
         load(context),
         builder(context),
         converter(context, builder),
-        recovery(context, converter),
+        recovery(context, c.leases, converter),
         bad(context, builder, recovery),
         part_repairer(context, builder, recovery, bad),
         copier(context, recovery, builder),

@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/retired.h"
+#include "metaserver/chunks/unsynced_end.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/db/scans.h"
 #include "metaserver/namespace/attr.h"
@@ -213,6 +214,7 @@ Status DataOps::GetExtents(View& view, const pb::GetExtentsRequest& request, pb:
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedOpened(view, request.caller(), id));
   TRY(leases_.Tell(view, view.session(), id));
   TRY(FillAttrAndXattrs(view, request.caller(), id, *inode, response.mutable_attr()));
+  response.set_size_before_loss(inode->size_before_loss());
   if (inode->extents() == 0) return {};
   uint32_t count = std::min(std::max(request.count(), 1u), kMaxExtents);
   // Most files have no extent beyond their end, and each failed lookup takes up a cache entry. So look within the
@@ -347,6 +349,7 @@ Status DataOps::GrantIndex(View& view, const pb::Caller& caller, InodeId id, uin
   if (record->written()) overwriters_.Note(view, caller, id);
   view.OnApplied([this, chunk](TxnId) { repairer_.MayChange(chunk); });
   OutdateRetired(view, chunk, *record);
+  if (record->has_nonzero_end()) view.MutableChunk(chunk)->clear_nonzero_end();
   NoteChanged(view, chunk, *record);
   return FillFor(view, caller, id, chunk, index, *record, lease, out);
 }
@@ -459,6 +462,8 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
   else overwriters_.Note(view, request.caller(), id);
   auto* changed = view.MutableInode(id);
   changed->set_written_chunks(changed->written_chunks() + newly_written);
+  if (end > changed->size() || std::ranges::any_of(request.chunks(), &pb::WrittenChunk::chunk))
+    NoteAppended(changed, request.nonzero_end() <= end ? request.nonzero_end() : 0);
   if (end > changed->size()) changed->set_size(end);
   if (newly_written > 0)
     view.OnApplied(

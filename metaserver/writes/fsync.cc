@@ -3,6 +3,7 @@
 
 #include "common/base/fault_point.h"
 #include "common/base/test_cap.h"
+#include "metaserver/chunks/unsynced_end.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/db/scans.h"
 #include "metaserver/namespace/permission.h"
@@ -102,6 +103,7 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
   // Trust the caller's claim to have synced chunks only if it may write the file.
   const bool believed =
       !caller.read_only() && (!caller.squashed() || sessions_.CheckOpened(caller, id, *inode, kWrite).has_value());
+  if (inode->nonzero_end() != 0) MakeSizeFirm(view.MutableInode(id));
   SessionId self(caller.session());
   const std::set<uint64_t> synced(request.synced_chunks().begin(), request.synced_chunks().end());
   std::vector<uint64_t> indices(marked->begin(), marked->end());

@@ -7,6 +7,7 @@
 #include "common/proto/chunk.pb.h"
 #include "metaserver/chunks/records.h"
 #include "metaserver/chunks/retired.h"
+#include "metaserver/chunks/unsynced_end.h"
 #include "metaserver/chunks/writers.h"
 #include "metaserver/db/scans.h"
 #include "metaserver/namespace/viewers.h"
@@ -32,6 +33,12 @@ uint64_t ChunksOf(uint64_t size) { return (size + kChunkSize - 1) / kChunkSize; 
 // Returns true if the chunk at `index` holds committed data of a file of `size` bytes.
 bool HoldsBytes(const pb::ChunkRecord& record, uint64_t index, uint64_t size) {
   return record.written() && size > index * kChunkSize;
+}
+
+void Shorten(pb::InodeRecord* inode, uint64_t size) {
+  inode->set_size(size);
+  inode->clear_size_before_loss();
+  MakeSizeFirm(inode);
 }
 
 }  // namespace
@@ -72,7 +79,7 @@ Status Truncator::Truncate(View& view, InodeId id, uint64_t size) {
       return view.Require([this, id, size, change]() -> Task<Status> { return RunJob(id, size, false, change); });
     }
   }
-  view.MutableInode(id)->set_size(size);
+  Shorten(view.MutableInode(id), size);
   return {};
 }
 
@@ -397,7 +404,7 @@ Status Truncator::Commit(View& view, const Job& job) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(job.id));
   if (inode && inode->size() > job.intent.size()) {
     auto* changed = view.MutableInode(job.id);
-    changed->set_size(job.intent.size());
+    Shorten(changed, job.intent.size());
     changed->set_mtime_ns(view.now_ns());
     changed->set_ctime_ns(view.now_ns());
     changed->set_change(changed->change() + 1);

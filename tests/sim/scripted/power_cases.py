@@ -1,0 +1,105 @@
+"""Checks that a power cut leaves files that were not synced no worse than ext4 does."""
+
+import contextlib
+import time
+
+import shoal
+import world
+from support.wait import await_that
+from stage import FILE, Stage, main
+
+METADATA_IS_DURABLE = 4  # seconds; data is synced after ten
+
+
+def _cut_power(stage: Stage, *servers: str) -> None:
+    time.sleep(METADATA_IS_DURABLE)
+    with stage.held_down(*servers), world.time_stopped():
+        for server in servers:
+            stage.machines[server].cut_power()
+            stage.machines[server].boot()
+
+
+def _put(fs: shoal.FileSystem, path: str, data: bytes, *, sync: bool = False) -> shoal.RawFile:
+    """Appends `data` to the file, and returns it open."""
+    file = fs.open(path, "ab", buffering=0)
+    file.write(data)
+    if sync:
+        file.sync()
+    else:
+        file.flush()
+    return file
+
+
+def _read(stage: Stage, path: str = FILE) -> bytes:
+    with stage.client(timeout=60) as fs, fs.open(path, "rb", buffering=0) as file:
+        return file.readall()
+
+
+def _stage_with_writer(copies: int = 3) -> tuple[Stage, shoal.FileSystem]:
+    stage = Stage(copies, replicas=copies)
+    fs = stage.connect(stage.clients[1], 60)
+    stage.kept_open.append(fs)
+    return stage, fs
+
+
+def test_a_lost_append_leaves_no_zeros() -> None:
+    stage, fs = _stage_with_writer()
+    synced = {"/small": b"synced\n" * 100, "/large": b"synced\n" * 50_000, "/padded": b"synced\n" + bytes(10_000)}
+    for path, data in synced.items():
+        _put(fs, path, data, sync=True).close()
+    for path in synced:
+        stage.kept_open.append(_put(fs, path, b"later\n" * 5000 + bytes(1000)))
+    _cut_power(stage, *stage.servers)
+    for path, data in synced.items():
+        assert _read(stage, path) == data, path
+        await_that("an event names it", lambda path=path: path in stage.shoal("events", "--kind", "unsynced-lost").stdout)
+    stage.must("meta", "check")
+
+
+def test_final_zeros_that_were_stored_stay() -> None:
+    stage, fs = _stage_with_writer()
+    archive = b"member" * 20_000 + bytes(10_000)
+    _put(fs, FILE, archive).close()
+    time.sleep(30)
+    stage.kept_open.append(_put(fs, FILE, b"later"))
+    _cut_power(stage, *stage.servers)
+    assert _read(stage) == archive
+
+
+def test_zeros_that_overwrite_the_end_of_a_synced_file_stay() -> None:
+    stage, fs = _stage_with_writer()
+    file = fs.open(FILE, "x+b", buffering=0)
+    stage.kept_open.append(file)
+    file.write(b"data" * 50_000)
+    file.flush()
+    file.sync()
+    file.seek(100_000)
+    file.write(bytes(100_000))
+    file.sync()
+    _cut_power(stage, *stage.servers)
+    assert _read(stage) == b"data" * 25_000 + bytes(100_000)
+
+
+def test_an_end_that_spans_two_chunks_is_cut_whole() -> None:
+    stage, fs = _stage_with_writer(copies=1)
+    synced = b"s" * ((64 << 20) - 100_000)
+    _put(fs, FILE, synced, sync=True).close()
+    stage.kept_open.append(_put(fs, FILE, b"l" * 200_000))
+    _cut_power(stage, *stage.servers)
+    await_that("it is shortened", lambda: stage.ask("stat", f"shoal:{FILE}").get("size") == len(synced))
+
+
+def test_a_writer_that_survives_hears_of_the_lost_end() -> None:
+    stage, fs = _stage_with_writer()
+    _put(fs, FILE, b"synced\n" * 50_000, sync=True).close()
+    file = _put(fs, FILE, b"later\n" * 5000)
+    stage.kept_open.append(file)
+    _cut_power(stage, *stage.chunkservers)
+    assert _read(stage) == b"synced\n" * 50_000
+    with contextlib.suppress(OSError):
+        file.sync()
+        raise AssertionError("the sync hides the loss")
+
+
+if __name__ == "__main__":
+    main(globals())
