@@ -194,8 +194,11 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   request.set_rack(self_.rack);
   request.set_version(self_.version);
   request.set_start_id(self_.start_id);
-  request.set_crashed(std::ranges::any_of(
-      node_.store->disks(), [](const auto& disk) { return !disk->failed() && disk->history().was_killed(); }));
+  for (const auto& disk : node_.store->disks()) {
+    if (disk->failed() || !disk->history().was_killed()) continue;
+    request.set_crashed(true);
+    request.set_crashed_ns(std::max<int64_t>(request.crashed_ns(), disk->history().seen_before_ns()));
+  }
   uint32_t incarnation = std::max(self_.incarnation, node_.control.incarnation.load());
   request.set_incarnation(incarnation);
   // Send these only if they describe the incarnation (restore generation) of the metadata that the request names.

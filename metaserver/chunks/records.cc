@@ -198,6 +198,16 @@ void DeclareCold(pb::ChunkRecord* record) {
   record->set_changed_ns(kDeclaredCold);
 }
 
+Status MarkUnwritten(View& view, ChunkId chunk) {
+  TRY(CountBlocks(view, chunk, std::nullopt));
+  pb::ChunkRecord* record = view.MutableChunk(chunk);
+  record->set_written(false);
+  const InodeId file(record->inode());
+  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(file));
+  if (inode) view.MutableInode(file)->set_written_chunks(inode->written_chunks() - 1);
+  return {};
+}
+
 Status CountBlocks(View& view, ChunkId id, std::optional<uint32_t> blocks) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(id));
   if (!record || !record->written() || record->references() > 0) return {};

@@ -92,6 +92,8 @@ void PutWrittenExtent(View& view, InodeId id, uint64_t index, ChunkId chunk, con
 // file's total. nullopt means unknown. Does nothing for a chunk that was never written or is shared. Runs inside an
 // operation.
 Status CountBlocks(View& view, ChunkId chunk, std::optional<uint32_t> blocks);
+// Records that a chunk of one file has lost all its data, and reads as zeros again. Runs inside an operation.
+Status MarkUnwritten(View& view, ChunkId chunk);
 // Sets the chunk's time of last write to now. To save writes, the record is updated at most once a minute. Runs inside
 // an operation.
 void NoteChanged(View& view, ChunkId chunk, const pb::ChunkRecord& record);

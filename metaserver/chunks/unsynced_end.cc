@@ -40,25 +40,25 @@ void MakeSizeFirm(pb::InodeRecord* inode) {
   inode->clear_firm_size();
 }
 
-Result<std::optional<uint64_t>> CutLostEnd(View& view, ChunkId chunk, uint32_t nonzero_end) {
+Result<uint64_t> CutLostEnd(View& view, ChunkId chunk, uint32_t nonzero_end) {
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(chunk));
   const InodeId id(record->inode());
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-  if (!inode || inode->nonzero_end() == 0 || record->references() > 0) return std::nullopt;
+  if (!inode || inode->nonzero_end() == 0 || record->references() > 0) return 0;
   TRY_ASSIGN(const pb::TruncateIntent* truncation, view.GetTruncate(id));
-  if (truncation && !truncation->tail()) return std::nullopt;
+  if (truncation && !truncation->tail()) return 0;
   // A file's chunks are recovered in any order, so keep the result for the recoveries of those behind this one.
   view.MutableChunk(chunk)->set_nonzero_end(nonzero_end);
   TRY_ASSIGN(const uint64_t stored, FindStoredEnd(view, id, *inode));
   const uint64_t before = inode->size(), size = std::max(stored, inode->firm_size());
-  if (stored >= inode->nonzero_end() || size >= before) return std::nullopt;
+  if (stored >= inode->nonzero_end() || size >= before) return 0;
   pb::InodeRecord* changed = view.MutableInode(id);
   changed->set_size(size);
   changed->set_nonzero_end(size);
   changed->set_size_before_loss(std::max(changed->size_before_loss(), before));
   TouchModified(view, changed);
   view.MarkWritten(id);
-  return before;
+  return before - size;
 }
 
 }  // namespace shoal::meta

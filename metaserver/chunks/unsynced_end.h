@@ -3,8 +3,6 @@
 // file instead. They never remove a byte that is not zero. All run inside a metadata operation.
 #pragma once
 
-#include <optional>
-
 #include "metaserver/txn/view.h"
 
 namespace shoal::meta {
@@ -15,8 +13,8 @@ void NoteAppended(pb::InodeRecord* inode, uint64_t nonzero_end);
 // it, since zeros at its end are then no sign of a loss.
 void MakeSizeFirm(pb::InodeRecord* inode);
 // Call when a recovery that may have lost unsynced writes has found that only zeros follow the offset `nonzero_end` in
-// `chunk`. Shortens its file if appended bytes are gone, and then returns the file's former size. The caller must
-// recall the leases on the file.
-Result<std::optional<uint64_t>> CutLostEnd(View& view, ChunkId chunk, uint32_t nonzero_end);
+// `chunk`. Shortens its file if appended bytes are gone, and returns by how many. The caller must then recall the
+// leases on the file.
+Result<uint64_t> CutLostEnd(View& view, ChunkId chunk, uint32_t nonzero_end);
 
 }  // namespace shoal::meta

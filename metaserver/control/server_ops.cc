@@ -70,6 +70,7 @@ ServerEntry EntryOfRegistered(ServerId id, const pb::RegisterRequest& request, c
   entry.domain = DomainOf(request.machine(), request.host(), request.host_given());
   entry.loopback = IsLoopbackAddress(request.address());
   entry.start_id = request.start_id();
+  entry.crashed_ns = request.crashed_ns();
   entry.disks = DisksOf(request.disks(), disk_timeout);
   entry.joined_ns = entry.registered_ns = WallClock();
   return entry;

@@ -50,7 +50,8 @@ bool HasLostWrites(const Copy& copy, std::span<const Copy> copies) {
 // Holds the inputs and the result of one call of JudgeCopies.
 class CopyJudge {
  public:
-  CopyJudge(std::span<const Copy> copies, const ChunkTerms& chunk) : copies_(copies.begin(), copies.end()), chunk_(chunk) {
+  CopyJudge(std::span<const Copy> copies, const ChunkTerms& chunk)
+      : copies_(copies.begin(), copies.end()), chunk_(chunk) {
     for (Copy& copy : copies_) {
       if (HasLostWrites(copy, copies)) copy.holds = Holds::kSynced;
     }
@@ -198,7 +199,14 @@ class CopyJudge {
   // Decides the case that no answering server has data. An acknowledged write reaches all replicas, so a server without
   // one proves that there was no such write, unless it may have lost the replica in a restart.
   void JudgeEmpty() {
-    if (chunk_.written || Count(IsEmpty) == 0) return;
+    if (chunk_.written) {
+      const auto is_final = [](const Copy& copy) {
+        return copy.presence == Copy::Presence::kPerished || copy.presence == Copy::Presence::kRemoved;
+      };
+      if (chunk_.fresh && Count(is_final) == copies_.size()) verdict_.outcome = Outcome::kPlaceAnew;
+      return;
+    }
+    if (Count(IsEmpty) == 0) return;
     const auto has_restarted = [](const Copy& copy) {
       return HasAnswered(copy) && copy.holds == Holds::kNothingSinceRestart;
     };

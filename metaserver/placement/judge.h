@@ -83,6 +83,8 @@ struct Copy {
 struct ChunkTerms {
   bool written = true;  // its first write was committed
   uint32_t min_copies = 1;
+  // The chunk was first written so shortly before all its servers crashed that they may not have synced it at all.
+  bool fresh = false;
   // The operator accepts a copy that may be old, and gives up missing or unreadable ones, except on a missing disk.
   bool accept_old = false;
 };
@@ -90,11 +92,11 @@ struct ChunkTerms {
 // Whether a recovery can proceed, which copy the others are made equal to, and which copies stay.
 struct CopyVerdict {
   enum class Outcome : uint8_t {
-    kRaise,      // the copies that stay get a new version, and the content of `source`
-    kPlaceAnew,  // no write was committed and no answering server has data, so place new, empty replicas
-    kWait,       // wait for the copy `awaited`, which may have what the others `lack`
+    kRaise,         // the copies that stay get a new version, and the content of `source`
+    kPlaceAnew,     // no server has data, and none can have had synced data, so place new, empty replicas
+    kWait,          // wait for the copy `awaited`, which may have what the others `lack`
     kNeedsConsent,  // the best copy may be old, and no better one can return; only the operator may accept it
-    kNoCopy,     // no copy is within reach
+    kNoCopy,        // no copy is within reach
   };
   enum class Lack : uint8_t {
     kAnswer,          // a server that may still serve has not stopped writes

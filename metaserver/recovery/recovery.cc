@@ -293,7 +293,8 @@ Status Recovery::Intent(View& view, const RecoveryRequest& request, Plan* plan) 
     return ReplicaFacts{servers_.PresenceOf(r.server(), now),
                         r.instance() == plan->bad.value ? Integrity::kBad : Integrity::kGood};
   };
-  if (retired.empty() && !Redundancy(*record, facts_of).recoverable()) {
+  TRY_ASSIGN(plan->fresh, IsFresh(view, request.chunk, *record));
+  if (retired.empty() && !plan->fresh && !Redundancy(*record, facts_of).recoverable()) {
     servers_.NeedHolders(*record);
     return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", request.chunk.value));
   }
@@ -324,6 +325,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
     // No replica has any data, so record that writes may be lost. That makes clients read back their unsynced writes,
     // so skip it if the only writer has crashed without any acknowledged write.
     if (!request->interrupted || plan->record.writers_size() > 1) NoteDoubt(request->chunk);
+    if (plan->record.written()) plan->nonzero_end = 0;
     co_return Status();  // the commit chooses the new replicas
   }
   // Is any replica on a dead server that is expected back? It may have blocks that the live replicas lack.
@@ -491,8 +493,8 @@ Task<void> Recovery::RaiseOne(Plan* plan, ChunkId chunk, Member* member, const M
   member->raised = done.has_value();
   if (!done) member->error = done.error();
   if (done && done->accepted_blocks() > 0) {
-    const std::string what = fmt::format(": {} blocks were being written at a power cut, and are kept as they are",
-                                         done->accepted_blocks());
+    const std::string what =
+        fmt::format(": {} blocks were being written at a power cut, and are kept as they are", done->accepted_blocks());
     background_.Spawn(NotePowerCut(chunk, InodeId(plan->record.inode()), what));
   }
   if (done && first) {

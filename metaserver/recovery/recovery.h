@@ -153,6 +153,7 @@ class Recovery : ChunkContext {
     bool doubtful = false;           // unsynced writes may have been lost
     bool from_suspect = false;       // the source replica may be an old copy
     bool trusting = false;           // take blocks that nobody else has from replicas whose server was killed
+    bool fresh = false;              // as in ChunkTerms
     bool resumes = false;            // an earlier attempt has failed, and may have ended the source's doubt
     // Whether to ask the source where its zeros begin, since they may stand for lost writes, and its answer.
     bool seeks_end = false;
@@ -196,6 +197,7 @@ class Recovery : ChunkContext {
   Task<void> AwaitVerdicts(const Plan* plan);
 
   // Defined in recovery_verdict.cc.
+  Result<bool> IsFresh(View& view, ChunkId chunk, const pb::ChunkRecord& record) const;
   Copy::Presence PresenceOf(const Plan& plan, const Member& member) const;
   Copy Describe(const Plan& plan, const Member& member) const;
   // Decides which replicas stay, and marks the others as `left_out`. Fails if the recovery can't proceed now.
@@ -215,7 +217,7 @@ class Recovery : ChunkContext {
   void KeepLagging(const Plan& plan, std::vector<pb::ReplicaRecord>* replicas) const;
   Status Commit(View& view, const RecoveryRequest& request, const Plan& plan);
   Status CommitLostEnd(View& view, ChunkId chunk, const Plan& plan);
-  Task<void> TellLostEnd(ChunkId chunk, InodeId file, uint64_t before, uint64_t size);
+  Task<void> TellLostEnd(ChunkId chunk, InodeId file, std::string what);
   bool HasSilentWriter(const pb::ChunkRecord& record) const;
   bool ForgetLapsed(pb::ChunkRecord* record);
   Status PlaceAnew(View& view, const Plan& plan, uint32_t copies, InstanceId leaves,

@@ -165,24 +165,23 @@ void Recovery::KeepLagging(const Plan& plan, std::vector<pb::ReplicaRecord>* rep
 // learns the chunk's new version learns the new size with it.
 Status Recovery::CommitLostEnd(View& view, ChunkId chunk, const Plan& plan) {
   if (!plan.nonzero_end) return {};
-  TRY_ASSIGN(const std::optional<uint64_t> before, CutLostEnd(view, chunk, *plan.nonzero_end));
-  if (!before) return {};
   const InodeId file(plan.record.inode());
-  TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(file));
-  view.OnApplied([this, chunk, file, before = *before, size = inode->size()](TxnId) {
-    background_.Spawn(TellLostEnd(chunk, file, before, size));
-  });
+  TRY_ASSIGN(const uint64_t cut, CutLostEnd(view, chunk, *plan.nonzero_end));
+  if (cut == 0 && std::ranges::any_of(plan.members, &Member::raised)) return {};
+  const uint64_t start = plan.record.index() * kChunkSize;
+  const std::string what = cut > 0 ? fmt::format("its last {} bytes", cut)
+                                   : fmt::format("its bytes between the offsets {} and {}", start, start + kChunkSize);
+  view.OnApplied([this, chunk, file, what](TxnId) { background_.Spawn(TellLostEnd(chunk, file, what)); });
   return {};
 }
 
-// Recalls the leases on a file that was shortened. That can't come first: to answer, a holder may need the recovery.
-Task<void> Recovery::TellLostEnd(ChunkId chunk, InodeId file, uint64_t before, uint64_t size) {
+// Recalls the leases on a file that has lost `what`. That can't come first: to answer, a holder may need the recovery.
+Task<void> Recovery::TellLostEnd(ChunkId chunk, InodeId file, std::string what) {
   co_await background_.loop().Yield();  // out of the operation that has started this task
   auto recall = [&](View& view) { return leases_.Change(view, SessionId(), file); };
   (void)co_await driver_.Execute(recall);  // fails only if the metaserver stops, which ends all leases
-  const std::string what = fmt::format(": a power cut has taken its last {} bytes, which were not synced; {} are left",
-                                       before - size, size);
-  co_await NotePowerCut(chunk, file, what);
+  const std::string text = ": a power cut has taken " + what + ", which were not synced";
+  co_await NotePowerCut(chunk, file, text);
 }
 
 Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& plan) {
@@ -228,6 +227,10 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
     changed->set_torn(changed->torn() || !is_inside || view.areas().shares_chunks());
   }
   if (empty) changed->clear_torn();
+  changed->clear_first_write_after_s();
+  if (empty && plan.record.written()) {
+    TRY(MarkUnwritten(view, request.chunk));
+  }
   if (plan.blocks) {
     TRY(CountBlocks(view, request.chunk, plan.blocks));
   }

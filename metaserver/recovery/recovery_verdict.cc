@@ -4,6 +4,7 @@
 
 #include "common/base/log.h"
 #include "metaserver/chunks/retired.h"
+#include "metaserver/namespace/viewers.h"
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
@@ -15,6 +16,8 @@ namespace {
 // The time for a server to return after a kill or a cluster-wide power cut. Until then a recovery waits for it, rather
 // than continue with only replicas that may have lost unsynced writes.
 constexpr Duration kComeBack = 30s;
+// A chunkserver that runs on for this long after a write has synced it, even on a busy disk.
+constexpr Duration kSyncedWithin = 60s;
 
 // Returns the reason to log for a replica that is excluded although its server has answered without an error.
 Error WhyLeftOut(CopyVerdict::Role role) {
@@ -43,6 +46,25 @@ std::string_view TextOf(CopyVerdict::Lack lack) {
 
 }  // namespace
 
+// Returns ChunkTerms::fresh.
+Result<bool> Recovery::IsFresh(View& view, ChunkId chunk, const pb::ChunkRecord& record) const {
+  if (!record.has_first_write_after_s() || !record.retired().empty() || IsOfBefore(life_, chunk.value)) return false;
+  const auto first_write = std::chrono::nanoseconds(record.created_ns()) + record.first_write_after_s() * 1s;
+  size_t crashed = 0;
+  for (const pb::ReplicaRecord& replica : record.replicas()) {
+    const ServerEntry* entry = servers_.registry().Find(ServerId(replica.server()));
+    if (!entry) continue;
+    if (std::chrono::abs(std::chrono::nanoseconds(entry->crashed_ns) - first_write) > kSyncedWithin) return false;
+    if (entry->restarted_ns != 0 && first_write.count() > entry->restarted_ns) return false;  // written after the crash
+    ++crashed;
+  }
+  // A snapshot or clone has synced the chunk.
+  TRY_ASSIGN(const pb::ExtentRecord* extent, view.GetExtent(InodeId(record.inode()), record.index()));
+  if (crashed == 0 || !extent || extent->chunk() != chunk.value) return false;
+  TRY_ASSIGN(const bool sealed, IsSealed(view, InodeId(record.inode()), *extent, record));
+  return !sealed;
+}
+
 Copy::Presence Recovery::PresenceOf(const Plan& plan, const Member& member) const {
   using enum Copy::Presence;
   const ServerEntry* entry = servers_.registry().Find(ServerId(member.replica.server()));
@@ -62,17 +84,16 @@ Copy Recovery::Describe(const Plan& plan, const Member& member) const {
   const ServerId server(member.replica.server());
   const ServerEntry* entry = servers_.registry().Find(server);
   const pb::FreezeReplicaResponse& frozen = member.frozen;
-  Copy copy{.presence = PresenceOf(plan, member),
-            .holds = member.holds,
-            .blocks = {.torn = frozen.torn() && !member.verified(), .damaged = frozen.damaged()},
-            .fitness = {.failed = frozen.failed(),
-                        .full = frozen.full(),
-                        .starved = IsStarved(entry),
-                        .impaired = servers_.IsImpaired(server.value)},
-            .progress = {.newer = member.newer,
-                         .version = frozen.version(),
-                         .applied = frozen.applied(),
-                         .exact = frozen.known()}};
+  Copy copy{
+      .presence = PresenceOf(plan, member),
+      .holds = member.holds,
+      .blocks = {.torn = frozen.torn() && !member.verified(), .damaged = frozen.damaged()},
+      .fitness = {.failed = frozen.failed(),
+                  .full = frozen.full(),
+                  .starved = IsStarved(entry),
+                  .impaired = servers_.IsImpaired(server.value)},
+      .progress = {
+          .newer = member.newer, .version = frozen.version(), .applied = frozen.applied(), .exact = frozen.known()}};
   if (frozen.has_table_digest()) copy.progress.digest = frozen.table_digest();
   if (!frozen.exists()) {
     const bool restarted = entry && entry->restarted_ns > plan.record.created_ns();
@@ -96,6 +117,7 @@ Result<CopyVerdict> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
   if (retired) copies.push_back({.presence = Copy::Presence::kAway, .lag = Copy::Lag::kRetired});
   ChunkTerms terms{.written = plan->record.written(),
                    .min_copies = servers_.MinCopies(plan->record.copies()),
+                   .fresh = plan->fresh,
                    .accept_old = plan->accept_old};
   // Replicas that can't connect to each other can't be written together, so some must be excluded. Repair can then
   // replace them, so lower `min_copies` by the number of other servers that could take a new copy.
@@ -107,10 +129,11 @@ Result<CopyVerdict> Recovery::ChooseMembers(ChunkId chunk, Plan* plan) const {
   if (verdict.outcome == CopyVerdict::Outcome::kNeedsConsent) {
     const uint32_t server = plan->members[verdict.source].replica.server();
     if (damage_.outdated.insert_or_assign(chunk, ServerId(server)).second) ++damage_.reports;
-    return Fail(ErrorCode::kUnavailable,
-                fmt::format("chunk {:016x}: its copy on chunkserver {} may lack the latest writes, and no better one is "
-                            "left; to use it all the same: shoal scrub --accept-old",
-                            chunk.value, servers_.NameOf(server)));
+    return Fail(
+        ErrorCode::kUnavailable,
+        fmt::format("chunk {:016x}: its copy on chunkserver {} may lack the latest writes, and no better one is "
+                    "left; to use it all the same: shoal scrub --accept-old",
+                    chunk.value, servers_.NameOf(server)));
   }
   if (verdict.outcome == CopyVerdict::Outcome::kNoCopy)
     return Fail(ErrorCode::kUnavailable, fmt::format("no replica of chunk {:016x} is live", chunk.value));

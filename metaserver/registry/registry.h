@@ -48,6 +48,7 @@ struct ServerEntry {
   bool loopback = false;  // the server's address is reachable only from its own machine
   uint64_t start_id = 0;
   int64_t restarted_ns = 0;  // wall-clock time at which it last registered as a new process; 0: never seen
+  int64_t crashed_ns = 0;    // as in RegisterRequest
   std::vector<DiskState> disks;
   uint32_t load = 0;
   uint64_t unsynced_bytes = 0;  // bytes of writes acknowledged but not yet synced to disk

@@ -392,6 +392,8 @@ Result<uint64_t> DataOps::CommitChunks(View& view, const pb::CommitWriteRequest&
       return Fail(ErrorCode::kStale,
                   "a snapshot was taken while this client had no session; its unwritten data is discarded");
     }
+    const std::chrono::nanoseconds age(std::max<int64_t>(view.now_ns() - record->created_ns(), 0));
+    view.MutableChunk(chunk)->set_first_write_after_s(static_cast<uint32_t>(age / 1s));
     view.MutableChunk(chunk)->set_written(true);
     FAULT_POINT("allocate:written");
     (*newly_written)++;

@@ -18,6 +18,13 @@ namespace {
 // Most chunks listed in one FSYNC reply; the client asks again for the rest.
 const int kMaxRemaining = TestCap<int>(1000);
 
+// Records that a power cut can no longer excuse the loss of the whole chunk. Returns the changed record.
+const pb::ChunkRecord* NoteSynced(View& view, ChunkId chunk) {
+  pb::ChunkRecord* changed = view.MutableChunk(chunk);
+  changed->clear_first_write_after_s();
+  return changed;
+}
+
 }  // namespace
 
 Task<Status> DataOps::LoadUnsynced(InodeId id) {
@@ -115,6 +122,7 @@ Status DataOps::CheckUnsynced(View& view, const pb::FsyncRequest& request, pb::F
       view.OnApplied([this, id, index](TxnId) { unsynced_.Cleared(id, index); });
       continue;
     }
+    if (record->has_first_write_after_s()) record = NoteSynced(view, chunk);
     if (synced.contains(chunk.value)) {
       if (believed) {
         TRY(ClearWriters(view, request, index, chunk, *record));

@@ -1,6 +1,8 @@
 """Checks that a power cut leaves files that were not synced no worse than ext4 does."""
 
 import contextlib
+import os
+import signal
 import time
 
 import shoal
@@ -99,6 +101,38 @@ def test_a_writer_that_survives_hears_of_the_lost_end() -> None:
     with contextlib.suppress(OSError):
         file.sync()
         raise AssertionError("the sync hides the loss")
+
+
+def _lose_new_files(copies: int) -> None:
+    stage, fs = _stage_with_writer(copies)
+    files = {f"/{size}": b"new\n" * size for size in (100, 50_000, 1_000_000)}
+    for path, data in files.items():
+        stage.kept_open.append(_put(fs, path, data))
+    _cut_power(stage, *stage.servers)
+    await_that("all is well", stage.is_well)
+    for path, data in files.items():
+        assert data.startswith(_read(stage, path)), path
+    stage.must("fsck")
+    stage.must("meta", "check")
+
+
+def test_new_files_that_perish_need_no_operator() -> None:
+    _lose_new_files(3)
+
+
+def test_new_files_that_perish_on_the_only_server_need_no_operator() -> None:
+    _lose_new_files(1)
+
+
+def test_a_synced_file_that_is_gone_after_a_power_cut_is_reported() -> None:
+    stage, fs = _stage_with_writer()
+    stage.kept_open.append(_put(fs, FILE, b"synced\n" * 50_000, sync=True))
+    with stage.stopped(*stage.chunkservers, how=signal.SIGKILL):
+        for piece in stage.pieces():
+            os.unlink(piece.path)
+    await_that("the loss is known", lambda: not stage.operate("health", "CHUNKS_LOST"))
+    time.sleep(60)
+    assert not stage.operate("fsck")
 
 
 if __name__ == "__main__":

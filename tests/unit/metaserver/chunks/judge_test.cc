@@ -106,9 +106,8 @@ const char* WrongWait(const Copies& all, bool written, const CopyVerdict& verdic
                  ? nullptr
                  : "only a lag is waited out";
     case Lack::kSyncedWrites:
-      if (Any(all, [](const Copy& c) {
-            return Has(c) && !IsSuspect(c.holds) && (c.lag == Lag::kNone || !HasLostPower(c));
-          }))
+      if (Any(all,
+              [](const Copy& c) { return Has(c) && !IsSuspect(c.holds) && (c.lag == Lag::kNone || !HasLostPower(c)); }))
         return "one that is not suspect is used";
       if (awaited.fitness.failed && IsSuspect(awaited.holds) && verdict.awaited != verdict.source) return nullptr;
       return MayReturn(awaited) || IsAbsent(awaited) ? nullptr : "it waits for one that may return";
@@ -322,6 +321,16 @@ TEST(JudgeCopies, OnlyAPowerCutExplainsABlockThatFailsItsChecksum) {
   for (const size_t count : {1, 3}) {
     EXPECT_EQ(Judged(Copies(count, {.holds = Holds::kCached})).mismatch, Mismatch::kRefuse);
     EXPECT_EQ(Judged(Copies(count, {.holds = Holds::kSynced})).mismatch, Mismatch::kAccept);
+  }
+}
+
+TEST(JudgeCopies, AChunkIsBegunAnewOnlyIfAPowerCutExplainsTheLossOfAllCopies) {
+  Copies all(3, {.presence = Where::kPerished});
+  EXPECT_EQ(JudgeCopies(all, {.fresh = true}).outcome, Next::kPlaceAnew);
+  EXPECT_EQ(JudgeCopies(all, {.fresh = false}).outcome, Next::kNoCopy);
+  for (const Where where : {Where::kUnusable, Where::kDiskMissing, Where::kJustDied, Where::kGone}) {
+    all[1].presence = where;
+    EXPECT_EQ(JudgeCopies(all, {.fresh = true}).outcome, Next::kNoCopy);
   }
 }
 
