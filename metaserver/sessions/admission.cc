@@ -20,7 +20,8 @@ namespace {
 // Returns false for the methods that keep up a session, and for those that operators need to run the cluster.
 bool IsAboutFiles(pb::Method method) {
   const bool by_clients = IsForClientKeys(method) || HasTrait(method, kReadsSnapshots);
-  return by_clients && !HasTrait(method, kDuringHandIn) && !HasTrait(method, kForMonitors) && method != pb::CLOSE_SESSION;
+  return by_clients && !HasTrait(method, kDuringHandIn) && !HasTrait(method, kForMonitors) &&
+         method != pb::CLOSE_SESSION;
 }
 
 }  // namespace
@@ -52,16 +53,17 @@ Status Admission::Passes(Check check, const Applicant& applicant, View* view) {
       break;
     case Check::kAge:
       if (!file_system_.unwitnessed || !IsAboutFiles(applicant.method)) break;
-      return Fail(ErrorCode::kNotReady,
-                  "the metaserver serves no files until a chunkserver has confirmed that its metadata is current: start "
-                  "the chunkservers, and see 'shoal health'");
+      return Fail(
+          ErrorCode::kNotReady,
+          "the metaserver serves no files until a chunkserver has confirmed that its metadata is current: start "
+          "the chunkservers, and see 'shoal health'");
     case Check::kSession: return CheckSession(applicant.call->caller(), applicant.method);
     case Check::kKey: return CheckKey(applicant.connection->rights(), applicant);
     case Check::kRecipe: return CheckRecipe(applicant);
     case Check::kReach: {
       const pb::Caller& caller = *applicant.call->caller();
       TRY(caller.root() ? CheckConfined(*view, applicant.method, *applicant.call) : view->ReadAt(caller.snapshot()));
-      if (caller.squashed()) return CheckReach(sessions_, *view, applicant.method, *applicant.call);
+      if (caller.squashed()) return CheckReach(sessions_, leases_, *view, applicant.method, *applicant.call);
       break;
     }
     case Check::kLeases: return RecallLeases(applicant, *view);

@@ -6,10 +6,12 @@
 #include "common/cluster/acl.h"
 #include "common/cluster/file_flags.h"
 #include "common/rpc/client_key.h"
+#include "common/rpc/methods.h"
 #include "metaserver/namespace/attr.h"
 #include "metaserver/namespace/gates.h"
 #include "metaserver/namespace/key_root.h"
 #include "metaserver/namespace/permission.h"
+#include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
 
 namespace shoal::meta {
@@ -148,7 +150,7 @@ Status CheckLockRequest(const Sessions& sessions, View& view, pb::SetLockRequest
   return {};
 }
 
-Status CheckReachOf(const Sessions& sessions, View& view, pb::Method method, Call& call, InodeId id) {
+Status CheckReachOf(const Sessions& sessions, Leases& leases, View& view, pb::Method method, Call& call, InodeId id) {
   const pb::Caller& caller = *call.caller();
   // FSYNC of a directory needs no permission: it only syncs the metaserver's log, which anybody can do with SYNC_ALL.
   if (method == pb::FSYNC) {
@@ -159,6 +161,9 @@ Status CheckReachOf(const Sessions& sessions, View& view, pb::Method method, Cal
   const Session* session = RootSquashing(sessions, caller);
   if (session && IsRootsOwnAccess(method, call)) {
     TRY(CheckPath(view, caller, id));
+  } else if (caller.early() != 0 && HasTrait(method, kChanges) && method != pb::OPEN &&
+             leases.WasGrantedExclusive(SessionId(caller.session()), id)) {
+    return {};
   } else if (session && !view.snapshot() && sessions.Permitted(session->id, id) == 0) {
     if (ReportsOpen(method, call) || AsksForParent(method, call))
       return CheckPath(view, caller, id, Searcher::kAnyUser);
@@ -201,10 +206,10 @@ void Squash(const pb::ClientRights& rights, pb::Caller* caller) {
   caller->clear_unseen();
 }
 
-Status CheckReach(const Sessions& sessions, View& view, pb::Method method, Call& call) {
+Status CheckReach(const Sessions& sessions, Leases& leases, View& view, pb::Method method, Call& call) {
   if (method == pb::SET_LOCK) return CheckLockRequest(sessions, view, static_cast<pb::SetLockRequest&>(call.request()));
   for (InodeId id : call.named().All()) {
-    TRY(CheckReachOf(sessions, view, method, call, id));
+    TRY(CheckReachOf(sessions, leases, view, method, call, id));
   }
   return {};
 }

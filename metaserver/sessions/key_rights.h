@@ -6,6 +6,7 @@
 
 namespace shoal::meta {
 
+class Leases;
 class Sessions;
 
 // Applies a client key's rights to `caller`. If the key names a user, the caller becomes that user; if it squashes
@@ -19,7 +20,10 @@ void Squash(const pb::ClientRights& rights, pb::Caller* caller);
 // Follow-up requests are exempt: the session may use a file that it has opened (except for squashed root's own access
 // by path), and release its own locks. Under a key that squashes only root, it may also sync what it has written; the
 // caller in `call` is then changed to the file's owner.
-Status CheckReach(const Sessions& sessions, View& view, pb::Method method, Call& call);
+//
+// A change that the client has confirmed under an exclusive lease needs no path to that inode either. As with a working
+// directory on a local disk, the path was checked when the client got there.
+Status CheckReach(const Sessions& sessions, Leases& leases, View& view, pb::Method method, Call& call);
 // Checks that `caller` may search all directories above one name of inode `id`, in the live tree or snapshot that
 // `view` reads. In the live tree, an inode that the session was permitted to open always passes, and if
 // Sessions::ClaimsAsAnyUser is true, any non-root user's search permission is enough.

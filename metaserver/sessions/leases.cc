@@ -168,6 +168,7 @@ LeaseMode Leases::AsTold(SessionId session, InodeId id, LeaseMode held) {
 Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseMode want, bool insist,
                                uint64_t keep_below) {
   if (view.again() || view.snapshot()) return LeaseMode::kNone;
+  if (!claimed_.empty()) claimed_.erase({session, id});
   const bool recalled = !asked_.empty() && asked_.contains({session, id});
   const LeaseMode held = InForce(session, id);
   const LeaseMode leave = insist && want == LeaseMode::kExclusive ? LeaseMode::kNone : LeaseMode::kShared;
@@ -646,7 +647,10 @@ void Leases::Shrink() {
 bool Leases::Reclaim(SessionId session, const pb::OpenSessionRequest& request) {
   if (!hand_in_.holding()) return false;
   for (uint64_t id : request.shared()) table_.Set(session, InodeId(id), LeaseMode::kShared);
-  for (uint64_t id : request.exclusive()) table_.Set(session, InodeId(id), LeaseMode::kExclusive);
+  for (uint64_t id : request.exclusive()) {
+    table_.Set(session, InodeId(id), LeaseMode::kExclusive);
+    claimed_.emplace(session, InodeId(id));
+  }
   return true;
 }
 
@@ -665,6 +669,7 @@ void Leases::SessionEnded(SessionId session) {
   left_.erase(session);
   std::erase_if(refused_, [session](const auto& entry) { return entry.second == session; });
   table_.DropSession(session);
+  claimed_.erase(claimed_.lower_bound({session, InodeId()}), claimed_.upper_bound({session, InodeId(UINT64_MAX)}));
   for (auto it = asked_.lower_bound({session, InodeId()}); it != asked_.end() && it->first.first == session;)
     EndAsking((it++)->first);
 }

@@ -146,6 +146,11 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   bool MayBeWriting(SessionId session, InodeId id) {
     return table_.Held(session, id) != LeaseMode::kShared && !table_.HasOtherHolder(session, id);
   }
+  // Returns whether the session may change the inode ahead of the metaserver, under a lease that a request to this
+  // metaserver has brought. A lease that the client has merely claimed after a restart proves no right to the inode.
+  bool WasGrantedExclusive(SessionId session, InodeId id) {
+    return MayBuffer(session, id) && !claimed_.contains({session, id});
+  }
   size_t CountOf(SessionId session) const { return table_.CountOf(session); }
   uint64_t steps() const { return table_.steps(); }
 
@@ -269,6 +274,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   std::unordered_map<InodeId, Recalling> recalling_;
   // Directory leases that were downgraded after kNamesTerm, but whose holders have not answered the recall yet.
   std::set<std::pair<SessionId, InodeId>> overdue_;
+  std::set<HolderAndInode> claimed_;  // exclusive leases from Reclaim that no request has confirmed since
   // The sessions for which IsWatchValid is true. The value says whether they may have any unsent changes.
   std::map<SessionId, bool> watched_;
   // Writes that are waiting for other clients' leases to be recalled, and those among them that are merges.

@@ -197,5 +197,16 @@ TEST_F(RootSquash, StoresTheAccessTimeOfAClosedFile) {
   EXPECT_EQ(other.Run(other.engine().GetAttr(kRoot, inode)).value().atime_ns, later);
 }
 
+TEST_F(RootSquash, WhatWasConfirmedIsCarriedOutAlthoughADirectoryAboveIsClosed) {
+  const InodeId job = mount.Run(mount.engine().Mkdir(kAnn, home, "job", 0755)).value().inode;
+  const InodeId out = mount.Run(mount.engine().Mkdir(kAnn, job, "out", 0755)).value().inode;
+  ASSERT_TRUE(mount.Run(mount.engine().Mkdir(kAnn, out, "first", 0755)));
+  ASSERT_TRUE(mount.Run(mount.engine().SyncOwn(60s)));
+  GiveHomeTo(2000);
+  const bool confirmed = mount.Run(mount.engine().Mkdir(kAnn, out, "results", 0755)).has_value();
+  EXPECT_TRUE(mount.Run(mount.engine().SyncOwn(60s)));
+  EXPECT_EQ(other.Run(other.engine().Lookup(kRoot, out, "results")).has_value(), confirmed);
+}
+
 }  // namespace
 }  // namespace shoal::client
