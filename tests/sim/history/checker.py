@@ -45,7 +45,11 @@ class Checker:
             verdict.say(f"the fault took the last right copy of the stamps {stamps.runs(sorted(destroyed))}")
 
     def may_have_lost_chunks(self) -> bool:
-        return bool(self.census.destroyed) or self.model.restored or "power-cut" in self.promise.struck
+        return bool(self.census.destroyed) or self.model.restored or self._may_hide_a_power_cut()
+
+    def _may_hide_a_power_cut(self) -> bool:
+        """Returns whether another fault may have kept Shoal from seeing that a power cut explains a missing chunk."""
+        return "power-cut" in self.promise.struck and len(self.promise.struck) > 1
 
     def expect_copies(self, stamp: int) -> None:
         """Checks that the write `stamp`, which was just synced, is on two servers (one, if one copy is wanted).
@@ -69,6 +73,8 @@ class Checker:
                 self._judge_wrong(file, register, values - allowed[register], allowed[register])
             elif file.immutable:
                 file.values[register] = values
+        if file.only_appended and found[NAME] != {ABSENT} and not self.promise.struck & HARMFUL_KINDS:
+            verdict.expect(not _ends_in_zero(fs, file), "wrong bytes", f"{file.path()} ends in zeros that nobody wrote")
 
     def _judge_wrong(self, file: File, register: int, wrong: frozenset[int], allowed: frozenset[int]) -> None:
         destroyed = self.census.destroyed
@@ -93,7 +99,7 @@ class Checker:
             destroyed.add(ZEROS)  # a hole is unreadable too if its chunk is lost
         blocks = {cell // CELLS_PER_BLOCK for cell in file.cells if file.values[cell] & destroyed}
         excused = {cell for cell in file.cells if cell // CELLS_PER_BLOCK in blocks}
-        if "power-cut" in self.promise.struck:
+        if self._may_hide_a_power_cut():
             synced = {cell // CELLS_PER_CHUNK for cell in file.cells if ZEROS not in file.values[cell]}
             excused |= {cell for cell in file.cells if cell // CELLS_PER_CHUNK not in synced}
         return excused
@@ -178,12 +184,19 @@ class Checker:
                 verdict.end("lost append", f"offset {at} has {found.get(at)} instead of {stamp}")
 
 
+def _ends_in_zero(fs: shoal.FileSystem | MountModel, file: File) -> bool:
+    last = bytearray(1)
+    with contextlib.suppress(FileNotFoundError), fs.open(file.path(), "rb", buffering=0) as opened:
+        return opened.size > 0 and opened.pread_into(last, opened.size - 1) == 1 and last == b"\0"
+    return False
+
+
 def _read(fs: shoal.FileSystem | MountModel, file: File, cells: list[int]) -> Values:
     """Reads the file's name, its size and `cells`. Cells beyond the end of the file are read as zeros."""
     for name in sorted(file.values[NAME] - {ABSENT}):
         with contextlib.suppress(FileNotFoundError), fs.open(file.path(name), "rb", buffering=0) as opened:
-            size, odd = divmod(opened.size, CELL)
-            found = {NAME: only(name), SIZE: only(GARBAGE if odd else size)}
+            size = -(-opened.size // CELL)  # a power cut may leave only some sectors of the last cell
+            found = {NAME: only(name), SIZE: only(GARBAGE if opened.size % stamps.SECTOR else size)}
             for run in stamps.runs(cells):
                 buffer = bytearray(len(run) * CELL)
                 length = opened.pread_into(buffer, run.start * CELL)

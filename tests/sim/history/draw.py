@@ -39,7 +39,7 @@ OTHER_CALLS = {
 # seconds after the fault's start (negative: before).
 NEEDED_CALLS = {
     "lost-writes": [("archive", 0.1)],  # erasure-coded parts are written only once, so make new ones now
-    "power-cut": [("unsynced", -2.5)],
+    "power-cut": [("unsynced", -2.5), ("replace", -2.5)],
     "stalled-transfers": [("stream", 0.1)],
 }
 

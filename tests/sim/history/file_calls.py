@@ -68,11 +68,12 @@ def _sync(fs: shoal.FileSystem, path: str) -> None:
         opened.sync()
 
 
-def create(fs: shoal.FileSystem, model: Model, file: File, cells: list[int]) -> None:
+def create(fs: shoal.FileSystem, model: Model, file: File, cells: list[int], *, sync: bool = True) -> None:
     new = stamped(model, cells) | {SIZE: only(cells[-1] + 1)}
     with file.changing(new), fs.open(file.path(), "xb", buffering=0) as opened:
         _put(opened, cells, new)
-        opened.sync()
+        if sync:
+            opened.sync()
 
 
 def read(turn: Turn) -> None:
@@ -104,12 +105,19 @@ def write(turn: Turn) -> None:
 
 
 def unsynced(turn: Turn) -> None:
-    """Writes a new file and never syncs it, so that a fault may lose any part of it."""
+    """Writes a new file, and syncs none or only the start of it, so that a fault may lose any part of the rest."""
     file = File(SCRATCH, f"unsynced-{turn.number}", UNSYNCED)
     new = stamped(turn.model, file.cells) | {SIZE: frozenset(range(len(UNSYNCED) + 1)), NAME: only(ABSENT)}
+    file.only_appended = True
     turn.model.bystanders.append(file)
+    first = turn.chance.choice([0, turn.chance.randrange(len(UNSYNCED))])
     with file.changing(new, durable=False), turn.fs.open(file.path(), "xb", buffering=0) as opened:
-        _put(opened, file.cells, new)
+        if first > 0:
+            _put(opened, file.cells[:first], new)
+            opened.sync()
+            file.values |= {cell: new[cell] for cell in file.cells[:first]}
+            file.values |= {SIZE: frozenset(range(first, len(UNSYNCED) + 1)), NAME: only(1)}
+        _put(opened, file.cells[first:], new)
         opened.flush()
 
 
@@ -210,13 +218,14 @@ def rename(turn: Turn) -> None:
 
 
 def replace(turn: Turn) -> None:
-    """Renames a new file over the old one."""
-    file = turn.file
+    """Renames a new file over the old one. Half the calls save as `sed -i` does, and sync only seconds later."""
+    file, careful = turn.file, turn.chance.random() < 0.5
     with turn.claim(file):
         fresh = File(file.directory, f"new-{turn.number}", file.cells)
-        create(turn.fs, turn.model, fresh, file.cells)
+        create(turn.fs, turn.model, fresh, file.cells, sync=careful)
         with file.changing(fresh.values | {NAME: file.values[NAME]}, deletes=True):
             turn.fs.rename(fresh.path(), file.path())
+            time.sleep(0 if careful else 4)
             _sync(turn.fs, file.path())
 
 

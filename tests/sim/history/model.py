@@ -35,6 +35,7 @@ class File:
         self.deletions = 0  # incremented when a change that may delete chunks begins, and when it ends
         self.shared = False  # whether the file has been cloned or included in a snapshot
         self.immutable = False
+        self.only_appended = False  # written once from start to end, so its last byte is never zero
         self.forfeited = ""  # if a restore of the metadata may have lost the file's chunks: the documented reason
         self._failed: Values = {}  # the values of failed calls, which may still take effect at any later time
         self._observers: dict[object, Values] = {}
