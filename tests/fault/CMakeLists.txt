@@ -72,6 +72,7 @@ shoal_test(lossyfs_disk SOURCES lossyfs/disk_test.cc LIBS shoal_forgetful_disk)
 # What Shoal believes of XFS and ext4, on disks that forget and fail.
 shoal_test(loop_disk_test SOURCES loop_disk_test.cc loop_disk.cc ${CMAKE_SOURCE_DIR}/tests/cluster/support/process.cc LIBS shoal_common TIMEOUT 300)
 add_dependencies(loop_disk_test lossyfs)
+shoal_python_test(real_disks_test real_disks.py TIMEOUT 300)
 
 # The fault matrix: a sample that follows from the seed, or all of it with SHOAL_LONG.
 shoal_python_test(matrix_test matrix/matrix.py TIMEOUT 1200 ARGUMENTS ${CMAKE_BINARY_DIR}/bin --sample 1)
