@@ -28,6 +28,16 @@ ORDERLY_ENDS = (0, 1, 2, -signal.SIGKILL, -signal.SIGTERM)
 OTHER_PORT = 7620  # the port to which the fault `readdressed` moves a server
 
 
+class BufferingClient(shoal.FileSystem):
+    """A client whose raw files leave writes in the library's buffer, as a mount does, so that faults strike them there."""
+
+    def open(self, *arguments: Any, **keywords: Any) -> Any:
+        file = super().open(*arguments, **keywords)
+        if isinstance(file, shoal.RawFile):
+            file._waits = False
+        return file
+
+
 class Rack(SimCluster):
     def __init__(self, programs: pathlib.Path, shape: Shape) -> None:
         super().__init__(programs, world.ROOT / "rack", shape.metaservers, shape.chunkservers)
@@ -81,7 +91,7 @@ class Rack(SimCluster):
 
     def connect(self, machine: str, timeout: int = TIMEOUT, **options: object) -> shoal.FileSystem:
         with world.Machine(machine).enter():
-            return shoal.FileSystem(config=self.config, name=machine, timeout=timeout, **options)
+            return BufferingClient(config=self.config, name=machine, timeout=timeout, **options)
 
     def operate(self, *words: str) -> bool:
         """Runs a `shoal` command and logs its output. Returns whether it has succeeded."""
