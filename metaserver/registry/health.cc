@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "metaserver/placement/judge.h"
-
 namespace shoal::meta {
 
 ClusterHealth::ClusterHealth(const Chunkservers& servers, PolicyTable policies)
@@ -153,18 +151,17 @@ uint32_t ClusterHealth::CountRecallable(const pb::ChunkRecord& record) const {
   }));
 }
 
-// Returns whether a recovery of the chunk may wait for an absent copy. Only a chunkserver knows which of its replicas
-// are suspect, and why, so this assumes the worst of each replica on a server that has any.
-bool ClusterHealth::MayAwaitCopy(const pb::ChunkRecord& record) const {
+// Returns whether a recovery of the chunk would wait for an absent copy, if each replica within reach were like
+// `worst`.
+bool ClusterHealth::WouldAwaitCopy(const pb::ChunkRecord& record, const Copy& worst) const {
   using enum Copy::Presence;
   std::vector<Copy> copies;
   for (const pb::ReplicaRecord& replica : record.replicas()) {
     const ReplicaFacts facts = FactsOf(replica);
-    Copy& copy = copies.emplace_back();
-    if (facts.presence == Presence::kRemoved) copy.presence = kRemoved;
-    else if (facts.presence > Presence::kSuspect || Lags(replica)) copy.presence = kAway;
-    else if (facts.integrity == Integrity::kBad) copy.presence = kUnusable;
-    else copy = {.holds = Holds::kUnknown, .blocks = {.torn = true}};
+    if (facts.presence == Presence::kRemoved) copies.push_back({.presence = kRemoved});
+    else if (facts.presence > Presence::kSuspect || Lags(replica)) copies.push_back({.presence = kAway});
+    else if (facts.integrity == Integrity::kBad) copies.push_back({.presence = kUnusable});
+    else copies.push_back(worst);
   }
   for (const pb::ReplicaRecord& retired : record.retired()) {
     const Place* place = PlaceOf(retired);
@@ -172,6 +169,13 @@ bool ClusterHealth::MayAwaitCopy(const pb::ChunkRecord& record) const {
       copies.push_back({.presence = kAway, .lag = Copy::Lag::kRetired});
   }
   return JudgeCopies(copies, {}).outcome == CopyVerdict::Outcome::kWait;
+}
+
+// Only a chunkserver knows which of its replicas are suspect, and whether as old or as torn. So assume the worst of
+// each replica on a server that has any.
+bool ClusterHealth::MayAwaitCopy(const pb::ChunkRecord& record) const {
+  return MayAllBeOld(record) && (WouldAwaitCopy(record, {.holds = Holds::kUnknown}) ||
+                                 WouldAwaitCopy(record, {.holds = Holds::kSynced, .blocks = {.torn = true}}));
 }
 
 pb::Safety ClusterHealth::JudgeParts(const pb::ChunkRecord& record, const Redundancy& redundancy) const {
@@ -204,7 +208,7 @@ pb::Safety ClusterHealth::Judge(ChunkId chunk, const pb::ChunkRecord& record) co
   if (live == 0)
     return redundancy.remaining() + CountRecallable(record) >= redundancy.needed() ? pb::UNAVAILABLE : pb::LOST;
   if (IsCoded(record)) return JudgeParts(record, redundancy);
-  if (outdated_.contains(chunk) || (MayAllBeOld(record) && MayAwaitCopy(record))) return pb::UNAVAILABLE;
+  if (outdated_.contains(chunk) || MayAwaitCopy(record)) return pb::UNAVAILABLE;
   Spread spread = SpreadOf(record);
   if (live < redundancy.wanted())
     return live == 1 ? pb::SHORT_SERVER : spread.racks == 1 && open_.racks > 1 ? pb::SHORT_RACK : pb::SHORT;

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/proto/check.pb.h"
+#include "metaserver/placement/judge.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/damage.h"
 #include "metaserver/txn/policy_table.h"
@@ -82,6 +83,7 @@ class ClusterHealth {
   const Place* PlaceOf(const pb::ReplicaRecord& replica) const;  // returns null if the replica's server was removed
   ReplicaFacts FactsOf(const pb::ReplicaRecord& replica) const;
   uint32_t CountRecallable(const pb::ChunkRecord& record) const;
+  bool WouldAwaitCopy(const pb::ChunkRecord& record, const Copy& worst) const;
   bool MayAwaitCopy(const pb::ChunkRecord& record) const;
   pb::Safety JudgeParts(const pb::ChunkRecord& record, const Redundancy& redundancy) const;
   pb::Safety JudgeDamagedParts(ChunkId chunk, const Redundancy& redundancy) const;

@@ -117,6 +117,24 @@ def test_the_only_copy_is_not_served_from_an_old_image_unasked() -> None:
     await_that("nothing waits", lambda: stage.operate("health", "OLD_COPY"))
 
 
+def test_what_was_written_long_before_a_snapshot_of_the_disk_stays_in_use() -> None:
+    stage = Stage(1, replicas=1)
+    stage.write("/early")
+    time.sleep(400)
+    stage.write()
+    # A disk that ignores all syncs from now on is rolled back to this instant by a power cut, with its files' times.
+    disk, machine = stage.disks["chunkserver-1"], stage.machines["chunkserver-1"]
+    disk.sync()
+    disk.fail(world.Calls.SYNC, world.IGNORE)
+    stage.write()
+    time.sleep(3)
+    with stage.held_down("chunkserver-1"):
+        machine.cut_power()
+        disk.heal()
+        machine.boot()
+    assert stage.is_readable("/early") and not stage.is_readable()
+
+
 def test_health_says_what_brings_back_a_file_that_was_missing_for_a_moment() -> None:
     stage = Stage(2, replicas=1)
     stage.write()

@@ -88,7 +88,7 @@ def test_an_end_that_spans_two_chunks_is_cut_whole() -> None:
     _put(fs, FILE, synced, sync=True).close()
     stage.kept_open.append(_put(fs, FILE, b"l" * 200_000))
     _cut_power(stage, *stage.servers)
-    await_that("it is shortened", lambda: stage.ask("stat", f"shoal:{FILE}").get("size") == len(synced))
+    await_that("it is shortened", lambda: fs.stat(FILE).st_size == len(synced))
 
 
 def test_a_writer_that_survives_hears_of_the_lost_end() -> None:

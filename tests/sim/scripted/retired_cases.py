@@ -81,6 +81,7 @@ def _damage_the_only_copy_in_a_power_cut() -> tuple[Stage, str]:
     assert not stage.is_readable()
     assert not stage.operate("health", "OLD_COPY_WAITS")
     assert "unavailable" in stage.shoal("fsck").stdout
+    assert stage.ask("status")["chunks_unavailable"] == 1
     return stage, former
 
 

@@ -17,7 +17,7 @@ from stage import FILE, Stage, main
 
 
 def _tear_unsynced(stage: Stage) -> None:
-    """Writes FILE without syncing, kills all chunkservers, and damages the replicas as a power cut could.
+    """Writes FILE without syncing, and cuts the power of all chunkservers, whose disks keep most of the writes.
 
     The first replica loses both state pages (its mutable metadata), and each other one gets a torn block.
     """
@@ -27,7 +27,10 @@ def _tear_unsynced(stage: Stage) -> None:
     stage.kept_open.append(writer)
     writer.write(data)
     writer.flush()
-    stage.stop(*stage.chunkservers, how=signal.SIGKILL)
+    for server in stage.chunkservers:
+        stage.disks[server].sync()
+        stage.machines[server].cut_power()
+        stage.machines[server].boot()
     (piece,) = stage.pieces("chunkserver-1")
     stage.disks[piece.server].rot(piece.path, BLOCK, bytes(2 * BLOCK))
     for server in stage.chunkservers[1:]:
@@ -44,9 +47,9 @@ def test_a_replica_that_a_power_cut_has_ruined_is_not_awaited() -> None:
 
 
 def test_a_torn_block_waits_only_until_the_last_server_is_back() -> None:
-    stage = Stage(3)
+    stage = Stage(2, replicas=2)
     _tear_unsynced(stage)
-    stage.start(*stage.chunkservers[1:])
+    stage.start("chunkserver-2")
     assert not stage.is_readable() and not stage.is_readable()
     stage.start("chunkserver-1")
     await_that("the file is readable", stage.is_readable)
@@ -327,12 +330,15 @@ def test_disks_that_return_after_their_old_images_have_served_are_current() -> N
     spares = {name: stage.image_of(name) for name in stage.chunkservers}
     stage.write("/busy")
     stage.must("rm", "shoal:/busy")
-    for _ in range(2):
+    for are_old in (True, False):
         time.sleep(2)
         with stage.stopped(*stage.chunkservers):
             for name in stage.chunkservers:
                 with stage.unplugged(name):
                     stage.disks[name], spares[name] = spares[name], stage.disks[name]
+        if are_old:
+            await_that("the operator is asked", lambda: not stage.operate("health", "OLD_COPY_WAITS"))
+            stage.operate("scrub", "--accept-old")
         await_that("the file is readable", stage.is_readable, 30)
 
 
