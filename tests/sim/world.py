@@ -259,6 +259,10 @@ class Disk:
         mounts.bind(self.contents, self.path)
         _call("move_disk", self.number, self.machine.number)
 
+    def remount(self) -> None:
+        """Gives the disk another device number, as if it had been plugged in and mounted anew."""
+        _call("remount_disk", self.number)
+
     def detach(self) -> None:
         """Unmounts as `umount --lazy` does, leaving an empty directory.
 

@@ -116,7 +116,7 @@ def fault_point(strike: Strike) -> None:
 def power_cut(strike: Strike) -> None:
     """Cuts the machine's power, at once or when the server reaches the fault's FAULT_POINT.
 
-    Sometimes a chunkserver is killed instead, and only its disks lose their unsynced writes, without a reboot.
+    Sometimes a chunkserver is killed instead, and only its disks lose power and are mounted anew, without a reboot.
     """
     rack, name = strike.rack, strike.name
     survival = strike.chance.choice([None, *[world.stream(f"power {strike.fault.number} {name}")] * 2])
@@ -126,6 +126,7 @@ def power_cut(strike: Strike) -> None:
             with world.time_stopped():
                 for disk in filter(None, [strike.disk, rack.second_disks.get(name)]):
                     disk.lose_unsynced(survival)
+                    disk.remount()
             return strike.wait()
     with _killed_at_point(strike) if strike.fault.point else rack.held_down(name):
         with rack.starting:

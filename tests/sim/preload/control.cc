@@ -112,6 +112,7 @@ void sim_hang_disk(int64_t disk, int64_t calls) {
 }
 
 void sim_move_disk(int64_t disk, int64_t machine) { DiskAt(disk).machine = machine; }
+void sim_remount_disk(int64_t disk) { ++DiskAt(disk).remounts; }
 void sim_delay_disk(int64_t disk, Time delay) { DiskAt(disk).delay = delay; }
 void sim_set_cache_hits(int64_t disk, int64_t percent) { DiskAt(disk).cache_hits = percent; }
 int64_t sim_disk_faults_hit(int64_t disk) { return DiskAt(disk).faults_hit; }

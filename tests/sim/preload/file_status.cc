@@ -17,7 +17,7 @@ void Disguise(struct stat& status) {
   const File file = FileOf(status);
   if (!file.disk || file.disk->rewriting) return;
   const Inode& inode = InodeOf(file);
-  status.st_dev = makedev(kMajor, world->disks.IndexOf(*file.disk));
+  status.st_dev = makedev(kMajor, file.disk->remounts << 8 | world->disks.IndexOf(*file.disk));
   if (inode.number) status.st_ino = inode.number;
   status.st_atim = status.st_mtim = ToTimespec(inode.modified);
   status.st_ctim = ToTimespec(inode.changed);

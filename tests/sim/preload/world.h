@@ -184,7 +184,7 @@ struct Inode {
 struct Disk {
   bool used, ext4, rewriting;  // rewriting: a power cut or decay is changing files; keep no journal or times
   dev_t device;
-  int machine, failing, error, one_in, hanging, cache_hits;
+  int machine, failing, error, one_in, hanging, cache_hits, remounts;
   uint64_t failing_inode, faults_hit, journal_size, records;
   Time delay;
 };
