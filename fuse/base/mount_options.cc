@@ -77,7 +77,7 @@ bool ApplyFlag(std::string_view name, MountOptions& options) {
   else if (name == "sync") options.sync = true;
   else if (name == "dirsync") options.dirsync = true;
   else if (name == "flush_on_close") options.flush_on_close = true;
-  else if (name == "noflush_on_close") options.flush_on_close = false;
+  else if (name == "noflush_on_close") options.flush_on_close = options.flush_on_close == true;
   else if (name == "cache_root_acl") options.cache_root_acl = true;
   else if (name == "stable_inodes") options.stable_inodes = true;
   else if (name == "async") options.sync = false;

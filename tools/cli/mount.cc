@@ -68,7 +68,7 @@ void Declare(Options& options, ClientSettings& settings, MountArguments& mount) 
       "  sync                   Every write waits for the disks\n"
       "  dirsync                Every change to a directory waits for the metaserver's disk\n"
       "  flush_on_close         close waits until the servers have the data; the default for users and in containers\n"
-      "  noflush_on_close       close does not wait; unmount before the job ends, or its last files may be empty\n"
+      "  noflush_on_close       close waits only with flush_on_close; a job that does not unmount may lose files\n"
       "  nosharecache           Do not share a process with other mounts\n"
       "  stable_inodes          For backups of .snapshots/NAME: show the same inode numbers for every snapshot\n"
       "  cache_root_acl         Save other users a request for each absolute path; for root, without -f\n"
