@@ -24,8 +24,7 @@ class Power:
         at.rename(before)
         at.mkdir()
         process = self.site.enter_context(subprocess.Popen([self.lossyfs, at, f"{before}.socket"]))
-        self.site.callback(process.kill)
-        self.site.callback(subprocess.run, ["fusermount3", "-uzq", str(at)])
+        self.site.callback(process.terminate)  # it then removes all its mounts
         await_that("lossyfs is mounted", lambda: self.tell(server, "sync") and at.is_mount())
         subprocess.run(["cp", "-aT", before, at], check=True)
         assert self.tell(server, "sync")
@@ -40,3 +39,4 @@ class Power:
         self.site.kill(*self.site.servers)
         for number, server in enumerate(self.site.servers):
             assert self.tell(server, "cut", how, str(seed + number))
+            assert self.tell(server, "remount")  # a server tells a cut from a kill by that

@@ -54,9 +54,10 @@ void LossyDisks::Cut(const std::vector<std::string>& servers, const std::string&
   for (pid_t pid : pids) kill(pid, SIGKILL);
   for (size_t i = 0; i < servers.size(); ++i) {
     ASSERT_TRUE(Eventually([&] { return cluster_.Pid(servers[i]) != pids[i]; })) << servers[i] << " survived kill -9";
-    Outcome cut = RunProgram(
-        {Lossyfs(), "do", cluster_.dir() + "/../before-" + servers[i] + ".sock", "cut", how, std::to_string(seed + i)});
+    const std::string socket = cluster_.dir() + "/../before-" + servers[i] + ".sock";
+    Outcome cut = RunProgram({Lossyfs(), "do", socket, "cut", how, std::to_string(seed + i)});
     ASSERT_EQ(cut.exit, 0) << cut.Text();
+    ASSERT_EQ(RunProgram({Lossyfs(), "do", socket, "remount"}).exit, 0);  // a server tells a cut from a kill by that
     printf("    %s: %s", servers[i].c_str(), cut.out.c_str());
   }
 }

@@ -4,6 +4,7 @@
 //   lossyfs MOUNTPOINT SOCKET [SIZE_MIB]   serves it (in the foreground), and commands on that unix socket
 //   lossyfs do SOCKET COMMAND...           sends one:
 //     cut none|random|prefix SEED            forgets
+//     remount                                mounts it again, over the old mount, with another device number
 //     sync                                   everything is durable
 //     keep FILE COPY                         what a power cut at this moment would leave of a file is in a new one
 //     fail read|write|sync ERRNO             so do all calls of that kind from now on; 0: no more
@@ -24,6 +25,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <mutex>
+#include <ranges>
 #include <sstream>
 #include <thread>
 #include <unordered_map>
@@ -38,6 +40,7 @@ constexpr double kForever = 1e6;  // the kernel caches; a cut tells it to forget
 std::mutex mutex;  // guards what follows
 ForgetfulDisk disk;
 std::unordered_map<uint64_t, NodePtr> known{{1, disk.root()}};  // by the kernel
+std::vector<fuse_session*> sessions;                            // the last one's mount covers the others
 uint64_t size_bytes = 8ull << 30;
 std::atomic<int> read_error = 0, write_error = 0, sync_error = 0;
 
@@ -299,7 +302,24 @@ std::string FailCalls(const std::string& call, const std::string& error) {
   return "ok";
 }
 
-std::string Command(fuse_session* session, const std::string& line) {
+[[noreturn]] void ServeUntilUnmounted(fuse_session* session) {
+  const int result = fuse_session_loop(session);
+  const std::lock_guard lock(mutex);
+  for (fuse_session* each : sessions | std::views::reverse) fuse_session_unmount(each);
+  _exit(result < 0 ? 1 : 0);  // other threads may be in accept or read
+}
+
+fuse_session* Mount(const char* mount_point) {
+  const char* argv[] = {"lossyfs", "-o", "fsname=lossyfs,default_permissions"};
+  fuse_args args = FUSE_ARGS_INIT(3, const_cast<char**>(argv));
+  fuse_session* session = fuse_session_new(&args, &kOps, sizeof kOps, nullptr);
+  if (!session || fuse_session_mount(session, mount_point) != 0) return nullptr;
+  const std::lock_guard lock(mutex);
+  return sessions.emplace_back(session);
+}
+
+std::string Command(const char* mount_point, const std::string& line) {
+  fuse_session* const session = sessions.back();  // only this thread adds one
   std::istringstream in(line);
   std::string command, how, last;
   in >> command >> how >> last;
@@ -308,10 +328,17 @@ std::string Command(fuse_session* session, const std::string& line) {
     disk.SyncAll();
     return "ok";
   }
+  if (command == "remount") {
+    fuse_session* const next = Mount(mount_point);
+    if (!next) return "error: can't mount";
+    std::thread(ServeUntilUnmounted, next).detach();
+    return "ok";
+  }
   if (command == "keep") return KeepCopy(how, last);
   if (command == "fail") return FailCalls(how, last);
   bool known_way = how == "none" || how == "random" || how == "prefix";
-  if (command != "cut" || !known_way || last.empty()) return "error: cut none|random|prefix SEED, sync, keep, fail";
+  if (command != "cut" || !known_way || last.empty())
+    return "error: cut none|random|prefix SEED, remount, sync, keep, fail";
   const uint64_t seed = strtoull(last.c_str(), nullptr, 10);
   Invalidate(session);
   ForgetfulDisk::CutResult result;
@@ -331,11 +358,11 @@ sockaddr_un AddressOf(const char* path) {
   return address;
 }
 
-void ServeCommands(fuse_session* session, int listener) {
+void ServeCommands(const char* mount_point, int listener) {
   for (int fd; (fd = accept(listener, nullptr, nullptr)) >= 0; close(fd)) {
     char line[256] = {};
     if (read(fd, line, sizeof line - 1) <= 0) continue;
-    std::string answer = Command(session, line) + "\n";
+    std::string answer = Command(mount_point, line) + "\n";
     if (write(fd, answer.data(), answer.size()) < 0) perror("lossyfs: answer");
   }
 }
@@ -358,22 +385,17 @@ int SendCommand(const char* path, const std::string& line) {
 int Serve(const char* mount_point, const char* socket_path) {
   disk.root()->uid = geteuid();
   disk.root()->gid = getegid();
-  const char* argv[] = {"lossyfs", "-o", "fsname=lossyfs,default_permissions"};
-  fuse_args args = FUSE_ARGS_INIT(3, const_cast<char**>(argv));
-  fuse_session* session = fuse_session_new(&args, &kOps, sizeof kOps, nullptr);
-  if (!session || fuse_set_signal_handlers(session) != 0 || fuse_session_mount(session, mount_point) != 0) return 1;
-  int listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  const int listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
   sockaddr_un address = AddressOf(socket_path);
   unlink(socket_path);
-  int result = 1;
-  if (bind(listener, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0 && listen(listener, 4) == 0) {
-    std::thread(ServeCommands, session, listener).detach();
-    result = fuse_session_loop(session);
-  } else {
+  if (bind(listener, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0 || listen(listener, 4) != 0) {
     perror("lossyfs: the socket");
+    return 1;
   }
-  fuse_session_unmount(session);
-  _exit(result < 0 ? 1 : 0);  // the thread may be in accept
+  fuse_session* const session = Mount(mount_point);
+  if (!session || fuse_set_signal_handlers(session) != 0) return 1;
+  std::thread(ServeCommands, mount_point, listener).detach();
+  ServeUntilUnmounted(session);
 }
 
 }  // namespace
