@@ -22,6 +22,8 @@ MKFS = {"ext4": ["mkfs.ext4", "-q", "-N", "9999", "-J", "size=16"], "xfs": ["mkf
 OLD, NEW, MORE = b"old\n" * 100_000, b"new\n" * 100_000, b"later\n" * 5000
 LOGS = {"small log": b"synced\n" * 100, "large log": b"synced\n" * 50_000}
 FRESH = {f"fresh {size}": b"fresh\n" * size for size in (100, 50_000, 700_000)}
+# ext4 itself may fill a log's last block with zeros, and XFS may leave a saved file empty.
+OWN_HARM = {"ext4": set(LOGS), "xfs": {"saved"}}
 
 
 class Image:
@@ -92,5 +94,5 @@ def test_unsynced_files_are_old_new_short_or_gone(kind, tmp_path, monkeypatch):
         site.start(*site.servers)
         assert harm_in(site.new_mount("-o", "nosharecache") / "work") == []
         site.await_sound()
-        # XFS itself may leave a saved file empty.
-        assert set(harm_in(local)) <= ({"saved"} if kind == "xfs" else set()), "the control"
+        assert set(harm_in(local)) <= OWN_HARM[kind], "the control"
+        assert all((local / name).read_bytes().startswith(data) for name, data in LOGS.items()), "the control"
