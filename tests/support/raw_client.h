@@ -6,6 +6,7 @@
 #include "common/base/run_on.h"
 #include "common/proto/lease.pb.h"
 #include "common/rpc/rpc.h"
+#include "tests/support/eventually.h"
 #include "tests/support/idle_client.h"
 
 namespace shoal::test {
@@ -36,7 +37,13 @@ class Raw {
     }
     auto connection = Connect();
     if (!connection) return Fail(connection.error());
-    return RunOn(loop_, CallTyped<Response>(*connection, method, request, std::move(payload), 10s));
+    // Like a real client, ask again while a server is not ready, as a metaserver is until a chunkserver has registered.
+    std::optional<Result<Typed<Response>>> answer;
+    Eventually([&] {
+      answer.emplace(RunOn(loop_, CallTyped<Response>(*connection, method, request, payload, 10s)));
+      return *answer || answer->error().code != ErrorCode::kNotReady;
+    });
+    return std::move(*answer);
   }
   // Sends a request of any message type, and parses the answer into `response`. Unlike Ask, it doesn't fill in the
   // session, so the request must name one itself.

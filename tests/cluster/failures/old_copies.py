@@ -153,6 +153,12 @@ class FilledSite(Site):
         wrong = [name for name, bytes_ in self.content.items() if self.attempt("cat", f"shoal:/{name}").stdout != bytes_]
         assert not wrong, f"{wrong} have lost their newest bytes"
 
+    def check_needs_consent(self) -> None:
+        await_that("the operator is asked", lambda: "shoal scrub --accept-old" in self.says("health"))
+        assert "may have lost its latest writes" not in self.says("events")
+        self.attempt("scrub", "--accept-old", "--wait=0s")
+        self.wait_event("may have lost its latest writes")
+
     def wait_live(self, count: int) -> None:
         await_that(f"{count} servers live",
                    lambda: [s["state"] for s in self.ask("servers").get("servers", [])].count("live") == count)
@@ -211,7 +217,7 @@ class OldCopies(unittest.TestCase):
             for name in others:
                 self.assertIn("may hold the only current copy", cluster.says("remove", name))
                 self.assertEqual(cluster.attempt("remove", name, "--force").returncode, 0)
-            cluster.wait_event("may have lost its latest writes")
+            cluster.check_needs_consent()
 
     def test_the_use_of_a_copy_that_only_its_times_accuse_is_reported(self) -> None:
         with FilledSite() as cluster:
@@ -222,7 +228,7 @@ class OldCopies(unittest.TestCase):
             cluster.wait_dead(others)
             for name in others:
                 self.assertEqual(cluster.attempt("remove", name, "--force").returncode, 0)
-            cluster.wait_event("may have lost its latest writes")
+            cluster.check_needs_consent()
 
     def test_a_snapshot_goes_back_together_with_the_metadata(self) -> None:
         with FilledSite() as cluster:

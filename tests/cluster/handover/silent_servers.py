@@ -43,11 +43,11 @@ class SilentServers(unittest.TestCase):
 
     def test_fallocate_waits_until_a_restarted_metaserver_knows_its_room(self) -> None:
         pool = self.enterContext(ThreadPoolExecutor(1))
-        site = self.enterContext(UserSite())
+        site = self.enterContext(UserSite(3))
         path = home(site.new_mount()) / "file"
         with acting_as(ANN):
             file = self.enterContext(open(path, "wb"))
-        with site.frozen("chunkserver-1"):
+        with site.frozen("chunkserver-1"), site.frozen("chunkserver-2"):
             site.restart("metaserver")
             with acting_as(ANN):
                 os.fstatvfs(file.fileno())

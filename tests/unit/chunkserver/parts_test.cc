@@ -176,13 +176,14 @@ class PartCutTest : public CodedTest, public testing::WithParamInterface<const c
     members_[2].files = std::move(image.files);
     Restart(2);
     if (const testing::AssertionResult held = Holds(2, request); !held) return held.message();
-    // Zero a page of the part's checksum table. A read of the blocks that it covers must then fail, instead of
-    // returning them as holes.
+    // Zero a page of the part's checksum table. The blocks that it covers must then come as unreadable, and not as
+    // holes.
     KillMember(2);
     auto file = members_[2].files->Open(FileOf(request.instance()), Files::Mode::kReadWrite);
     EXPECT_TRUE((*file)->Write(TablePageOffset(1), Page{}));
     Restart(2);
-    return Call<pb::ReadChunkResponse>(2, pb::READ_CHUNK, ReadRequest(request, 600, 1)) ? "a loss reads as a hole" : "";
+    const auto read = Call<pb::ReadChunkResponse>(2, pb::READ_CHUNK, ReadRequest(request, 600, 1));
+    return read && read->message.checksums(0) != kUnreadable ? "a loss reads as a hole" : "";
   }
 };
 

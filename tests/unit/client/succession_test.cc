@@ -2,6 +2,7 @@
 // was stopped or has crashed.
 #include <future>
 
+#include "common/proto/check.pb.h"
 #include "common/proto/keys.pb.h"
 #include "common/rpc/client_key.h"
 #include "tests/support/raw_client.h"
@@ -241,6 +242,16 @@ TEST_F(NextEngine, NoticesUnsyncedBytesThatTheServersHaveLost) {
     cluster.StartChunk(i);
   }
   cluster.StartMeta();
+  // The chunkservers notice that their directories have gone back in time, so an operator must accept the copies.
+  for (size_t i = 0; i < cluster.chunkservers(); ++i) cluster.WaitServing(i);
+  test::Raw admin(cluster.meta_address(), ClusterKey::ForTest());
+  pb::ScrubRequest scrub;
+  scrub.mutable_walk()->set_inode(inode.value);
+  scrub.set_accept_old(true);
+  ASSERT_TRUE(test::Eventually([&] {
+    const auto answer = admin.Ask<pb::ScrubResponse>(pb::SCRUB, scrub);
+    return answer && answer->message.accepted() == 1;
+  }));
   const Status synced = Sync(mount.Open(inode));
   ASSERT_FALSE(synced);
   EXPECT_EQ(synced.error().code, ErrorCode::kIo);

@@ -25,7 +25,8 @@ inline const std::map<std::string, std::string> kNoInodes = {
      "slot sequence uid gid groups early after now_ns capabilities mapped_users mapped_groups snapshot root generation"},
     {"ChangesPlace", "holder key"},
     {"CloneRangeRequest", "source_snapshot source_index index length"},
-    {"CommitWriteRequest", "end mtime_ns written_indices chunk_ids expected_change expected_foreign_change editors"},
+    {"CommitWriteRequest",
+     "end nonzero_end mtime_ns written_indices chunk_ids expected_change expected_foreign_change editors"},
     // `spare_chunk` is used only if the session may write that chunk.
     {"CreateRequest", "mode open_flags umask spare_chunk open_id"},
     {"CreateSnapshotRequest", "token timeout_ms"},

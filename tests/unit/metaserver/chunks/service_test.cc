@@ -814,6 +814,7 @@ TEST_F(ServiceTest, LocksAreReclaimedAfterARestartBeforeNewOnesAreGiven) {
   ASSERT_TRUE(client->Call<pb::SetLockResponse>(pb::SET_LOCK, lock(*client, false)));
   for (auto& s : cluster.servers) s->Die();
   cluster.RestartMeta();
+  cluster.servers[0]->Connect();
   other.Connect();
   // Whoever gives up a wait that has not begun yet is not forgotten.
   auto given_up = other.Start(pb::SET_LOCK, lock(other, true));
