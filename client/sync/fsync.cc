@@ -242,10 +242,10 @@ Task<Result<LocationPtr>> Fsync::SyncReplicas(StatePtr state, uint64_t index, Lo
     if (!again) co_return Fail(std::move(again).error());
     if (!(*again)->chunk) co_return location;  // the chunk was truncated away meanwhile
     // A recovery syncs all data before it raises the chunk's version. So if the version has risen, don't retry the
-    // replicas that this client can't reach.
+    // replicas that this client can't reach, nor those of a chunk that a power cut has left empty: they don't exist.
     const bool unreached =
         std::ranges::all_of(results, [](const Status& s) { return s || s.error().code == ErrorCode::kUnavailable; });
-    if (unreached && (*again)->version > location->version) co_return *again;
+    if ((unreached || !(*again)->written) && (*again)->version > location->version) co_return *again;
     if ((*again)->version == location->version) co_await core_.loop.Sleep(50ms);
     location = *again;
   }

@@ -124,6 +124,22 @@ def test_new_files_that_perish_on_the_only_server_need_no_operator() -> None:
     _lose_new_files(1)
 
 
+def test_the_writer_of_a_perished_file_hears_of_it_at_once() -> None:
+    stage, fs = _stage_with_writer()
+    file = _put(fs, FILE, b"new\n" * 50_000)
+    stage.kept_open.append(file)
+    _cut_power(stage, *stage.chunkservers)
+    await_that("the file is empty", lambda: fs.stat(FILE).st_size == 0)
+    began = time.monotonic()
+    with contextlib.suppress(OSError):
+        file.sync()
+        raise AssertionError("the sync hides the loss")
+    assert time.monotonic() - began < 5
+    file.write(b"again")
+    file.sync()
+    assert _read(stage) == b"again"
+
+
 def test_a_synced_file_that_is_gone_after_a_power_cut_is_reported() -> None:
     stage, fs = _stage_with_writer()
     stage.kept_open.append(_put(fs, FILE, b"synced\n" * 50_000, sync=True))
