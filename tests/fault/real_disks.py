@@ -71,10 +71,12 @@ def harm_in(folder: pathlib.Path) -> list[str]:
 
 
 @pytest.mark.parametrize("kind", MKFS)
-def test_unsynced_files_are_old_new_short_or_gone(kind, tmp_path, monkeypatch):
+def test_unsynced_files_are_old_new_short_or_gone(
+    kind: str, tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with contextlib.ExitStack() as stack:
         image = Image(tmp_path, kind)
-        stack.callback(subprocess.run, ["umount", "--lazy", image.path])
+        stack.callback(lambda: subprocess.run(["umount", "--lazy", image.path]))
         monkeypatch.setattr(tempfile, "tempdir", str(image.path))
         site = stack.enter_context(Site(3))
         mount, local = site.new_mount("-o", "nosharecache"), image.path / "local"

@@ -54,7 +54,12 @@ def test_a_lost_append_leaves_no_zeros() -> None:
     _cut_power(stage, *stage.servers)
     for path, data in synced.items():
         assert _read(stage, path) == data, path
-        await_that("an event names it", lambda path=path: path in stage.shoal("events", "--kind", "unsynced-lost").stdout)
+
+    def are_named() -> bool:
+        events = stage.shoal("events", "--kind", "unsynced-lost").stdout
+        return all(path in events for path in synced)
+
+    await_that("events name the files", are_named)
     stage.must("meta", "check")
 
 
