@@ -70,10 +70,8 @@ def harm_in(folder: pathlib.Path) -> list[str]:
     return [name for name, fine in right.items() if not fine]
 
 
-@pytest.mark.parametrize("kind", MKFS)
-def test_unsynced_files_are_old_new_short_or_gone(
-    kind: str, tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def check_power_cut(kind: str, tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Unsynced files must be old, new, short or gone."""
     with contextlib.ExitStack() as stack:
         image = Image(tmp_path, kind)
         stack.callback(lambda: subprocess.run(["umount", "--lazy", image.path]))
@@ -98,3 +96,11 @@ def test_unsynced_files_are_old_new_short_or_gone(
         site.await_sound()
         assert set(harm_in(local)) <= OWN_HARM[kind], "the control"
         assert all((local / name).read_bytes().startswith(data) for name, data in LOGS.items()), "the control"
+
+
+def test_ext4(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    check_power_cut("ext4", tmp_path, monkeypatch)
+
+
+def test_xfs(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    check_power_cut("xfs", tmp_path, monkeypatch)
