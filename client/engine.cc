@@ -152,7 +152,7 @@ Task<Status> EngineImpl::Stop(Duration timeout) {
   InterruptWhenStalled(timeout, Core::Now());
   uint64_t errors = core.write_errors.value();
   if (core.options.open_session && !core.session.closed()) {
-    co_await writer.FlushAll();
+    while (!co_await writer.FlushAll()) continue;
     co_await core.session.EarlyAnswered();
     co_await early.calls().Reviewed();
     co_await atimes.Flush();

@@ -123,7 +123,8 @@ struct Inheritance {
 // executed them (some ms). Written bytes are gathered here for up to options.gather_age and are lost with this process
 // until Flush, Fsync, Release or SyncAll has returned; power loss they survive after Fsync or SyncAll. An error of
 // writing out that nobody waited for stays on the inode, and each handle that was open reports it once, by Flush, Fsync
-// or Release.
+// or Release. While servers are away, written bytes are kept and retried without limit; a call that waits for them fails
+// after options.timeout.
 class Engine {
  public:
   // `loop` and `metrics` outlive the engine.
@@ -358,7 +359,7 @@ class Engine {
 
   // ---- the whole ----
   // Writes out all of this client's data, and commits the sizes. Errors stay with their files.
-  Task<void> FlushAll();
+  Task<Status> FlushAll();
   // Writes out all of this client's data; then everything the cluster has acknowledged, to anyone, is made durable.
   // With `top`, only that file or the files below that directory need be, so servers that have none are not awaited.
   Task<Status> SyncAll(const Cred& cred, InodeId top = {});

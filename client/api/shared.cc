@@ -209,11 +209,17 @@ Status Link::Stop() {
 
 void ClosingFiles::End(const FsStatus& outcome) {
   if (!outcome && !first_error_) first_error_ = outcome.error();
-  if (--count_ == 0) none_left_.WakeAll();
+  ++ended_;
+  one_ended_.WakeAll();
 }
 
-Task<FsStatus> ClosingFiles::Report() {
-  while (count_ > 0) co_await none_left_.Wait();
+Task<FsStatus> ClosingFiles::Report(client::Engine& engine) {
+  // A file that nobody waits for is retried without a time limit, so wait only for files that have been flushed.
+  while (ended_ < begun_) {
+    const uint64_t flushing = begun_;
+    if (const Status flushed = co_await engine.FlushAll(); !flushed) co_return ToFsStatus(flushed);
+    if (flushing == begun_ && ended_ < begun_) co_await one_ended_.Wait();
+  }
   if (!first_error_) co_return FsStatus();
   FsError error = std::move(*first_error_);
   first_error_.reset();
@@ -244,7 +250,7 @@ Shared::~Shared() { (void)Stop(); }
 
 FsStatus Shared::ReportClosed() {
   const std::shared_ptr<Shared> self = weak_from_this().lock();  // null in the destructor, when no file is left
-  return self ? link->Run(closing.Report(), self) : FsStatus();
+  return self ? link->Run(closing.Report(*engine), self) : FsStatus();
 }
 
 FsStatus Shared::Stop() {

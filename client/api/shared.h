@@ -101,16 +101,17 @@ struct FileState;
 // Files that were closed without waiting for their bytes (FileSystem::SetFlushOnClose). Owner: a Shared; on the loop.
 class ClosingFiles {
  public:
-  explicit ClosingFiles(EventLoop& loop) : none_left_(loop) {}
-  void Begin() { ++count_; }
+  explicit ClosingFiles(EventLoop& loop) : one_ended_(loop) {}
+  void Begin() { ++begun_; }
   void End(const FsStatus& outcome);
-  // Ends when there are none, with the first error that nobody has been told of.
-  Task<FsStatus> Report();
+  // Ends when there are none, with the first error that nobody has been told of. Also fails if the servers stay
+  // away for the timeout; the files then remain.
+  Task<FsStatus> Report(client::Engine& engine);
 
  private:
-  size_t count_ = 0;
+  uint64_t begun_ = 0, ended_ = 0;
   std::optional<FsError> first_error_;
-  WaitList none_left_;
+  WaitList one_ended_;
 };
 
 // A FileSystem: a root and an identity on a connection. Owner: it and its Files together. Made and destroyed on a

@@ -55,15 +55,16 @@ Task<Status> LeaseKeeper::Acquire(StatePtr state, LeaseMode mode, bool appends) 
   const auto old_lease_serves = [&] {
     return mode == LeaseMode::kShared && core_.ending.Permit(state->inode, LeaseUse::kRead);
   };
+  const SteadyTime until = core_.Deadline();
   while (held() < mode || core_.leases.IsSuspended(state->inode) || state->lease.IsDiscarding() || state->fencing) {
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
     if (state->lease.IsDiscarding() || state->fencing) {
-      co_await state->progress.Wait();
+      CO_TRY(co_await Core::AwaitWrites(state, until));
       continue;
     }
     if (core_.WritesBack(state->inode)) {
       if (old_lease_serves()) co_return Status{};
-      co_await state->progress.Wait();
+      CO_TRY(co_await Core::AwaitWrites(state, until));
       continue;
     }
     // Ask in a separate task, so that a read can go on under a lease that is recalled meanwhile. Otherwise there could
@@ -231,7 +232,7 @@ Task<void> LeaseKeeper::WriteOutFirst(InodeId inode) {
   if (caches_ && MayGather(*state, false, UINT64_MAX)) co_await caches_->FinishAppend(inode);
   if (core_.leases.ModeOf(inode) != LeaseMode::kShared) co_return;
   core_.leases.EndAppends(inode);
-  if (!state->IsClean()) co_await writer_.Flush(state);
+  if (!state->IsClean()) co_await writer_.Drain(state);
 }
 
 // Delays a recall for up to kLongestTurn while this client keeps writing the file. Otherwise clients that all write
@@ -332,7 +333,7 @@ Task<bool> LeaseKeeper::DropEnd(StatePtr state, uint64_t end) {
 // repeats have little to do and are fast.
 Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) {
   for (int round = 0; round < kDropRounds && drop; ++round) {
-    if (!state->lease.HoldsPages() && !state->IsClean()) co_await writer_.Flush(state);
+    if (!state->lease.HoldsPages() && !state->IsClean()) co_await writer_.Drain(state);
     const uint64_t reads = state->lease.reads_answered();
     std::unique_ptr<EventLoop::Timer> resume;
     if (state->stored_by_mapping && round >= kFirstRoundWithoutReads && round <= kLastRoundWithoutReads) {
@@ -348,7 +349,7 @@ Task<void> LeaseKeeper::FlushAndDrop(StatePtr state, bool drop, bool directory) 
   }
   if (drop) ServeReads(state->inode, false);
   co_await stores_.Release(state);
-  for (int round = 0; round < kDropRounds && !state->IsClean(); ++round) co_await writer_.Flush(state);
+  for (int round = 0; round < kDropRounds && !state->IsClean(); ++round) co_await writer_.Drain(state);
   if (drop) invalidations_->LosePages(*state);  // reads have kept refilling the cache
 }
 
@@ -423,7 +424,7 @@ Task<void> LeaseKeeper::DiscardUnstored(StatePtr state) {
   const Pin pin(core_, state);
   co_await core_.loop.Yield();  // let the caller finish first: it may be in the middle of changing the session
   while (core_.inheriting) co_await core_.gate.WaitForChange();
-  co_await writer_.Flush(state);
+  co_await writer_.Drain(state);
   state->lease.EndDiscard();
   state->errors.Mute(state->lease.IsDiscarding());
   state->progress.WakeAll();

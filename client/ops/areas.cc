@@ -22,7 +22,9 @@ Task<Status> TellAllOf(EngineImpl& engine, StatePtr state) {
   const uint64_t errors = state->errors.count();
   engine.opens.ReportLate(state);
   CO_TRY(co_await engine.core.OpensReported(state, Core::Now() + engine.core.options.timeout));
-  if (!state->IsClean()) co_await engine.writer.Flush(state);
+  if (!state->IsClean()) {
+    CO_TRY(co_await engine.writer.Flush(state));
+  }
   co_return state->errors.Since(errors);
 }
 

@@ -16,9 +16,10 @@ bool IsOutOfReach(ErrorCode code) {
 }
 
 // What was written before comes first: it takes the capabilities away, and set-ID bits as the mode was then.
-Task<void> WriteOutFor(EngineImpl& engine, InodeId inode) {
+Task<Status> WriteOutFor(EngineImpl& engine, InodeId inode) {
   StatePtr state = engine.core.Find(inode);
-  if (state && !state->IsClean()) co_await engine.writer.Flush(state);
+  if (!state || state->IsClean()) co_return Status{};
+  co_return co_await engine.writer.Flush(state);
 }
 
 }  // namespace
@@ -79,12 +80,15 @@ Task<Result<Attr>> Engine::SetAttr(const Cred& cred, InodeId inode, const AttrCh
   Pin pin(core, state);
   // A write beside a change of the group would spend the old group's credit, and count for the new one.
   const bool blocks = change.size || (change.gid && !core.credit.HasNoOwnerLimits(inode));
-  if (change.size) co_await impl_->writer.BeginTruncation(state);
-  else if (blocks) co_await impl_->writer.BlockWrites(state);
+  if (change.size) {
+    CO_TRY(co_await impl_->writer.BeginTruncation(state, *change.size));
+  } else if (blocks) {
+    co_await impl_->writer.BlockWrites(state);
+  }
+  Status usable = handle && change.size ? core.CheckLocks(*handle) : Status();
   // What was written before must not change times or bits afterwards.
-  if (!change.size && !state->IsClean()) co_await impl_->writer.Flush(state);
+  if (!change.size && !state->IsClean()) usable = co_await impl_->writer.Flush(state);
   const uint64_t old_size = state->size();
-  const Status usable = handle && change.size ? core.CheckLocks(*handle) : Status();
   const CallKind kind = change.size ? Core::ChangeOf(*state) : CallKind::kMutate;
   const uint64_t since = core.leases.Now();
   Result<pb::AttrResponse> response;
@@ -119,7 +123,9 @@ Task<Result<std::string>> Engine::GetXattr(const Cred& cred, InodeId inode, std:
     if (cached) co_return std::move(*cached);
   }
   if (impl_->core.session.numbers().IsList(inode)) co_return Fail(ErrorCode::kNoData);
-  if (name == kCapabilityXattr) co_await WriteOutFor(*impl_, inode);
+  if (name == kCapabilityXattr) {
+    CO_TRY(co_await WriteOutFor(*impl_, inode));
+  }
   pb::GetXattrRequest request;
   request.set_inode(inode.value);
   request.set_name(name.data(), name.size());
@@ -149,7 +155,9 @@ Task<Status> Engine::SetXattr(const Cred& cred, InodeId inode, std::string_view 
   request.set_value(value.data(), value.size());
   request.set_flags(flags);
   if (impl_->early.SetXattr(impl_->core.session.Acting(cred), request)) co_return Status{};
-  if (name == kCapabilityXattr || name == kAccessAcl) co_await WriteOutFor(*impl_, inode);
+  if (name == kCapabilityXattr || name == kAccessAcl) {
+    CO_TRY(co_await WriteOutFor(*impl_, inode));
+  }
   const uint64_t since = impl_->core.leases.Now();
   Result<pb::AttrResponse> response =
       co_await impl_->core.session.Call<pb::AttrResponse>(pb::SET_XATTR, request, cred, CallKind::kMutate);

@@ -27,7 +27,9 @@ Task<Result<std::vector<uint64_t>>> Engine::Checksums(Handle& handle, uint64_t i
   static const uint64_t zeros = SumBlocks(Buffer::Zeros(kBlockSize)).front();
   const StatePtr state = handle.state_;
   CO_TRY(co_await impl_->leases.Acquire(state, LeaseMode::kShared));
-  if (!state->IsClean()) co_await impl_->writer.Flush(state);
+  if (!state->IsClean()) {
+    CO_TRY(co_await impl_->writer.Flush(state));
+  }
   if (index >= (state->size() + kChunkSize - 1) / kChunkSize) co_return std::vector<uint64_t>();
   const auto length = static_cast<uint32_t>(std::min(state->size() - index * kChunkSize, kChunkSize));
   const size_t blocks = (length + kBlockSize - 1) / kBlockSize;

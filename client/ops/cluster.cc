@@ -23,18 +23,20 @@ Task<Result<InodeId>> FindByPath(Engine& engine, const Cred& cred, std::string_v
 
 }  // namespace
 
-Task<void> Engine::FlushAll() {
-  co_await impl_->writer.FlushAll();
+Task<Status> Engine::FlushAll() {
+  CO_TRY(co_await impl_->writer.FlushAll());
   co_await impl_->core.session.EarlyAnswered();
+  co_return Status{};
 }
 
 Task<Status> Engine::SyncAll(const Cred& cred, InodeId top) {
   Core& core = impl_->core;
   const uint64_t errors = core.write_errors.value();
-  co_await impl_->writer.FlushAll();
+  const Status flushed = co_await impl_->writer.FlushAll();  // if one file is stuck, still sync the others
   co_await impl_->early.calls().Reviewed();
   Task<Status> sync = top ? impl_->sync_all.SyncTree(cred, top) : impl_->sync_all.Sync(cred);
   const Status synced = co_await sync;
+  CO_TRY(flushed);
   if (synced && impl_->early.calls().IsReviewing()) co_return co_await SyncAll(cred, top);
   // Like syncfs(2), report once the write errors that occurred before this call, unless a program has already been
   // given them.

@@ -80,8 +80,10 @@ Task<Result<uint64_t>> RangeCopy::Run(uint64_t length) {
   }
   // If this client has extended the source, commit the new size first. The chunkservers copy whatever they have stored,
   // and beyond the committed size that may be a dead client's leftover bytes (see EndOfData in reader.cc).
-  if (source_->size() > source_->attr.size) co_await parts_.writer.Flush(source_);
-  co_await parts_.writer.Settle(source_);
+  if (source_->size() > source_->attr.size) {
+    CO_TRY(co_await parts_.writer.Flush(source_));
+  }
+  CO_TRY(co_await parts_.writer.Settle(source_));
   if (from_offset_ >= source_->size()) co_return 0;
   length = std::min(length, source_->size() - from_offset_);
   if (source_ == target_ && from_offset_ < to_offset_ + length && to_offset_ < from_offset_ + length) {
@@ -230,7 +232,7 @@ Task<Result<uint64_t>> RangeCopy::CopyOnServers(uint64_t begin, uint64_t length)
     ops.push_back(parts_.writer.AddCopy(target_, to_index, static_cast<uint32_t>((to + at) % kChunkSize),
                                         {location, offset}, std::move(sums)));
   }
-  co_await parts_.writer.SettleChunk(target_, to_index);
+  CO_TRY(co_await parts_.writer.SettleChunk(target_, to_index));
   CO_TRY(target_->errors.Since(errors));
   uint64_t copied = 0;
   for (const WriteOpPtr& op : ops) {

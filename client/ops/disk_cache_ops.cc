@@ -10,7 +10,9 @@ Task<Result<CacheReport>> Engine::UseDiskCache(Handle& handle, CacheRequest requ
   DiskCache& cache = *impl_->disk_cache;
   if (request.action == CacheRequest::Action::kDropAll) co_return co_await cache.Serve(state, request);
   if (state->opens.HasUnreported() && !state->locations.Cover(state->size())) impl_->opens.ReportLate(state);
-  if (!state->IsClean()) co_await impl_->writer.Flush(state);
+  if (!state->IsClean()) {
+    CO_TRY(co_await impl_->writer.Flush(state));
+  }
   CO_TRY(co_await impl_->leases.Acquire(state, LeaseMode::kShared));
   CO_TRY_ASSIGN(const CacheReport first, co_await cache.Serve(state, request));
   // The cache learns that its disk is full only when writes fail, and evicts to make room for later ones. So if fetched

@@ -19,6 +19,23 @@ Task<Result<Opened>> OpenSnapshotList(Engine& engine, EngineImpl& parts, const C
   co_return opened;
 }
 
+void EndHandle(EngineImpl& engine, HandlePtr handle) {
+  StatePtr state = handle->state();
+  engine.opens.GotNone(*state);
+  state->lock_users.RemoveHandle(handle->number());
+  const bool writes = handle->writes();
+  handle.reset();
+  state->closing_handles -= writes;
+  engine.opens.End(std::move(state), writes);
+}
+
+// Keeps the file open until its overdue writes have ended. The metaserver would otherwise check them against the file's
+// permissions.
+Task<void> EndHandleLater(EngineImpl* engine, HandlePtr handle) {
+  co_await engine->writer.FlushQuietly(handle->state());
+  EndHandle(*engine, std::move(handle));
+}
+
 }  // namespace
 
 Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
@@ -32,8 +49,9 @@ Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
   // The metaserver records which users have changed a file. If the caller saves what it reads as a new file of this
   // name, the new file inherits that record. So commit other users' pending writes first, to get those users into it.
   if (const StatePtr open = impl_->core.shares_chunks ? impl_->core.Find(inode) : nullptr;
-      open && !open->IsClean() && open->uncommitted.HasEditorBesides(cred.uid))
-    co_await impl_->writer.Flush(open);
+      open && !open->IsClean() && open->uncommitted.HasEditorBesides(cred.uid)) {
+    CO_TRY(co_await impl_->writer.Flush(open));
+  }
   if (impl_->core.session.numbers().IsList(inode))
     co_return co_await OpenSnapshotList(*this, *impl_, cred, inode, flags);
   if (std::optional<Opened> early = impl_->early.Open(impl_->core.session.Acting(cred), inode, flags)) {
@@ -45,7 +63,9 @@ Task<Result<Opened>> Engine::Open(const Cred& cred, InodeId inode, int flags) {
   bool truncates = (flags & O_TRUNC) != 0;
   const Pin pin(core, state);
   // This flushes buffered data first, so that it is not lost if the truncation is refused.
-  if (truncates) co_await impl_->writer.BeginTruncation(state);
+  if (truncates) {
+    CO_TRY(co_await impl_->writer.BeginTruncation(state, 0));
+  }
   const uint64_t old_size = state->size();
   pb::OpenRequest request;
   request.set_inode(inode.value);
@@ -146,7 +166,9 @@ bool Engine::CloseNow(Handle& handle) {
 }
 
 Task<Status> Engine::Flush(Handle& handle) {
-  if (handle.writes() && !handle.state_->IsClean()) co_await impl_->writer.Flush(handle.state_);
+  if (handle.writes() && !handle.state_->IsClean()) {
+    CO_TRY(co_await impl_->writer.Flush(handle.state_));
+  }
   co_return handle.state_->errors.Report(&handle.errors_seen_);
 }
 
@@ -155,21 +177,18 @@ Task<Status> Engine::Release(HandlePtr handle, bool heard) {
   state->exec_handles -= handle->executes();
   if (state->exec_handles == 0) state->lease.EndProgram();
   state->closing_handles += handle->writes();
+  Status status;
   if (handle->writes() && !state->IsClean()) {
-    if (heard) {
-      co_await impl_->writer.Settle(state);
-    } else {
-      co_await impl_->closed.Settle(state);
-    }
-    co_await impl_->writer.CommitEarly(state);
+    if (heard) status = co_await impl_->writer.Settle(state);
+    else co_await impl_->closed.Settle(state);
+    if (status) status = co_await impl_->writer.CommitEarly(state);
   }
-  impl_->opens.GotNone(*state);
-  Status status = heard ? state->errors.Report(&handle->errors_seen_) : state->errors.Since(handle->errors_seen_);
-  state->lock_users.RemoveHandle(handle->number());
-  const bool writes = handle->writes();
-  handle.reset();
-  state->closing_handles -= writes;
-  impl_->opens.End(std::move(state), writes);
+  if (!status) {
+    impl_->core.tasks.Spawn(EndHandleLater(impl_.get(), std::move(handle)));
+    co_return heard ? status : Status();
+  }
+  status = heard ? state->errors.Report(&handle->errors_seen_) : state->errors.Since(handle->errors_seen_);
+  EndHandle(*impl_, std::move(handle));
   co_return status;
 }
 
@@ -219,8 +238,10 @@ Task<Status> Engine::Unlock(const Cred& cred, InodeId inode, uint64_t owner, boo
   // If data is still buffered from a lease that was lost, flush it before unlocking. There is no lease to recall, so
   // nothing else would make the lock's next holder wait for that data.
   const StatePtr state = impl_->core.Find(inode);
-  if (state && state->lease.expected_change() != 0) co_await impl_->writer.Flush(state);
-  co_return co_await impl_->locks.Unlock(cred, key, range);
+  Status flushed;
+  if (state && state->lease.expected_change() != 0) flushed = co_await impl_->writer.Flush(state);
+  CO_TRY(co_await impl_->locks.Unlock(cred, key, range));
+  co_return flushed;
 }
 
 void Engine::CancelLock(uint64_t wait_id) { impl_->locks.Cancel(wait_id); }
@@ -261,8 +282,8 @@ bool Engine::IsSoleUser(const Handle& handle) { return CheckLocks(handle) && imp
 Task<void> Engine::StoreMapped(const Handle& handle) {
   const StatePtr& state = handle.state();
   if (!state->stored_by_mapping || !state->HasUnstored()) co_return;
-  co_await impl_->writer.Settle(state);
-  if (state->HasUnstored()) co_await impl_->writer.Commit(state);
+  while (!co_await impl_->writer.Settle(state)) continue;
+  while (state->HasUnstored() && !co_await impl_->writer.Commit(state)) continue;
 }
 
 Task<void> Engine::OwnIfUnshared(const Handle& handle) {

@@ -24,7 +24,7 @@ Task<Status> Succession::Within(Duration timeout, Task<Status> work) {
 Task<Status> Succession::WriteOut(Duration timeout) { return Within(timeout, FlushAndSync()); }
 
 Task<Status> Succession::FlushAndSync() {
-  co_await parts_.writer.FlushAll();
+  CO_TRY(co_await parts_.writer.FlushAll());
   if (core_.unstable == 0) co_return Status{};
   const Cred root;
   co_return co_await parts_.sync_all.Sync(root);
@@ -44,7 +44,7 @@ Task<Status> Succession::Freeze(Duration timeout) {
 // Waits until no writes or requests are pending, so that the replacing process has nothing to repeat.
 Task<Status> Succession::Drain(SteadyTime deadline) {
   while (!core_.stopping && Core::Now() < deadline) {
-    co_await parts_.writer.FlushAll();
+    CO_TRY(co_await parts_.writer.FlushAll());
     co_await core_.session.EarlyAnswered();
     co_await parts_.early.calls().Reviewed();
     co_await parts_.locks.ReturnAll();

@@ -20,9 +20,10 @@ Task<Error> WhyNotRemoved(EngineImpl& engine, const Cred& cred, InodeId parent, 
 
 // Flushes this client's pending writes to the file, before a request that checks whether the file has changed. The
 // metaserver makes only other clients flush theirs.
-Task<void> WriteOutOwn(EngineImpl& engine, InodeId inode) {
+Task<Status> WriteOutOwn(EngineImpl& engine, InodeId inode) {
   const StatePtr state = engine.core.Find(inode);
-  if (state && !state->IsClean()) co_await engine.writer.Flush(state);
+  if (!state || state->IsClean()) co_return Status{};
+  co_return co_await engine.writer.Flush(state);
 }
 
 // Removes a name. `method` is UNLINK or RMDIR. If `unchanged` is set, fails unless the name still refers to that inode,
@@ -46,7 +47,7 @@ Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method metho
     request.set_if_unchanged(true);
     request.set_inode(unchanged->inode.value);
     request.set_change(unchanged->change);
-    co_await WriteOutOwn(engine, unchanged->inode);
+    CO_TRY(co_await WriteOutOwn(engine, unchanged->inode));
   } else if (std::optional<Attr> early = engine.early.Remove(engine.core.session.Acting(cred), method, request)) {
     co_return std::move(*early);
   }
@@ -316,8 +317,11 @@ static Task<Status> WriteOutBeforeRename(EngineImpl& impl, InodeId inode, std::s
   const Pin pin(core, state);
   uint64_t place = state->errors.unheard_place();
   if (replaces && !state->HoldsBack()) impl.writer.Push(state, true);  // bytes that are not sent yet need no extra trip
-  if (!state->IsClean() && commit) *commit = co_await impl.writer.FlushForRename(state);
-  else if (!state->IsClean()) co_await impl.writer.Flush(state);
+  if (!state->IsClean() && commit) {
+    CO_TRY_ASSIGN(*commit, co_await impl.writer.FlushForRename(state));
+  } else if (!state->IsClean()) {
+    CO_TRY(co_await impl.writer.Flush(state));
+  }
   CO_TRY(state->errors.Report(&place));
   if (replaces) co_return co_await impl.fsync.Stabilize(state);
   co_return Status{};
@@ -382,7 +386,7 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
     request.set_if_unchanged(true);
     request.set_replaced(unchanged->inode.value);
     request.set_replaced_change(unchanged->change);
-    co_await WriteOutOwn(*impl_, unchanged->inode);
+    CO_TRY(co_await WriteOutOwn(*impl_, unchanged->inode));
   } else if (std::optional<Renamed> early = impl_->early.Rename(impl_->core.session.Acting(cred), request)) {
     co_return std::move(*early);
   }

@@ -31,7 +31,7 @@ Task<uint64_t> FindExtent(EngineImpl& engine, Cred cred, InodeId inode, uint64_t
 
 Task<Result<uint64_t>> Seek(EngineImpl& engine, StatePtr state, uint64_t offset, bool data) {
   CO_TRY(co_await engine.leases.Acquire(state, LeaseMode::kShared));
-  co_await engine.writer.Settle(state);
+  CO_TRY(co_await engine.writer.Settle(state));
   uint64_t size = state->size();
   if (offset >= size) co_return Fail(ErrorCode::kNoDevice, "the offset is at or beyond the end of the file");
   for (uint64_t index = offset / kChunkSize, looked = 0; index * kChunkSize < size; ++index, ++looked) {
@@ -99,14 +99,14 @@ Task<Result<bool>> WriteZeros(EngineImpl& engine, const Handle& handle, uint64_t
     }
     at = stop;
   }
-  co_await engine.writer.Flush(state);
+  CO_TRY(co_await engine.writer.Flush(state));
   co_return any;
 }
 
 Task<Status> Allocate(EngineImpl& engine, const Handle& handle, int mode, uint64_t offset, uint64_t length) {
   const StatePtr& state = handle.state();
   const uint64_t errors = state->errors.count();
-  co_await engine.writer.Flush(state);
+  CO_TRY(co_await engine.writer.Flush(state));
   bool zero = (mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) != 0;
   uint64_t end = offset + length;
   if (zero) {
@@ -178,7 +178,9 @@ Task<uint64_t> Engine::SkipHoles(const Cred& cred, InodeId inode, uint64_t index
 Task<Result<pb::GetExtentsResponse>> Engine::GetExtents(const Cred& cred, InodeId inode, uint64_t first_index,
                                                         uint32_t count) {
   StatePtr state = impl_->core.Find(inode);
-  if (state && !state->IsClean()) co_await impl_->writer.Flush(state);
+  if (state && !state->IsClean()) {
+    CO_TRY(co_await impl_->writer.Flush(state));
+  }
   pb::GetExtentsRequest request;
   request.set_inode(inode.value);
   request.set_first_index(first_index);
@@ -206,7 +208,7 @@ Task<Status> Engine::Fallocate(Handle& handle, int mode, uint64_t offset, uint64
   const Pin pin(impl_->core, state);
   if (impl_->leases.HasCaches()) {
     // Get the lease before blocking writes. Meanwhile, a recall can then still write dirty mapped pages back.
-    co_await impl_->writer.Flush(state);
+    CO_TRY(co_await impl_->writer.Flush(state));
     CO_TRY(co_await impl_->leases.Acquire(state, LeaseMode::kExclusive));
   }
   co_await impl_->writer.BlockWrites(state);

@@ -119,7 +119,7 @@ void EngineImpl::HearMode(Request request) {
 }
 
 Task<void> EngineImpl::WriteOut(Request request) {
-  co_await writer.FlushAll();
+  if (const Status flushed = co_await writer.FlushAll(); !flushed) co_return request.AnswerError(flushed.error());
   co_await core.session.EarlyAnswered();
   request.Answer(pb::ModeNoticeAnswer());
 }
@@ -141,7 +141,7 @@ Task<void> EngineImpl::ReturnCredit(Request request) {
   co_await core.loop.Yield();
   co_await core.loop.Yield();
   core.credit.Recalled(recall.epoch(), recall.quotas_changed());
-  co_await writer.FlushAll();
+  if (const Status flushed = co_await writer.FlushAll(); !flushed) co_return request.AnswerError(flushed.error());
   co_await core.session.EarlyAnswered();
   request.Answer(pb::RecallCreditResponse());
 }

@@ -142,7 +142,9 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
   const StatePtr state = handle.state();
   const uint64_t place = PlaceOf(handle, offset, how);
   if (how.mapped) co_await stores_.FlushCompanions(state);
-  for (;;) {
+  // The kernel drops a mapped page whose write-back fails, and its program may have ended. So that waits out an outage.
+  const auto fails = [&](const Status& step) { return !step && !(how.mapped && IsOutage(step.error())); };
+  for (const SteadyTime until = core_.Deadline();;) {
     if (how.asker.waits && !how.asker.waits(how.asker.who))
       co_return Fail(ErrorCode::kInterrupted, "the write was cancelled");
     const bool gathers = MayGather(handle, offset, data.size(), how);
@@ -158,12 +160,13 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
       // under a new lease.
       if (!stored && stored.error().code == ErrorCode::kStale && !how.mapped && core_.session.losses() != losses)
         continue;
-      CO_TRY(stored);
+      if (fails(stored)) co_return Fail(stored.error());
+      if (!stored) continue;
     }
     if (done) co_return std::move(*done);
     if (leases_.MayGather(*state, how.mapped, place) &&
         writer_.HasUsedShare(*state, Appends(handle, how) ? state->size() : offset)) {
-      co_await state->progress.Wait();
+      if (const Status waited = co_await Core::AwaitWrites(state, until); fails(waited)) co_return Fail(waited.error());
       continue;
     }
     const QuotaCredit::Amount growth = GrowthBy(handle, offset, data.size(), how);
@@ -179,7 +182,9 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
       if (!asked && GrowthBy(handle, offset, data.size(), how).bytes >= growth.bytes) co_return Fail(asked.error());
       continue;
     }
-    CO_TRY(co_await WaitForAdmission(state, offset, data.size(), how.mapped, place));
+    const Status admitted = co_await WaitForAdmission(state, offset, data.size(), how.mapped, place);
+    if (fails(admitted)) co_return Fail(admitted.error());
+    if (!admitted) co_await core_.loop.Sleep(SendFailures::kLongestPause);
   }
 }
 
@@ -190,7 +195,7 @@ Task<Result<uint64_t>> WriteAdmission::Append(Handle& handle, Buffer record) {
     WriteHow how;
     how.append = true;
     CO_TRY_ASSIGN(const uint64_t begin, co_await Write(handle, 0, std::move(record), how));
-    co_await writer_.Flush(state);
+    CO_TRY(co_await writer_.Flush(state));
     CO_TRY(state->errors.Since(errors));
     co_return begin;
   }
@@ -292,11 +297,11 @@ Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, s
     // for this write, so a lease recall must not wait for them.
     const FileLease::Range here(offset, bytes);
     state->lease.AddWaiting(here);
-    co_await writer_.Flush(state);
+    Status flushed = co_await writer_.Flush(state);
     // If older writes still seem pending, the task that sent them has yet to finish, so let it run.
     if (FollowsDoubtfulWrites(*state, mapped)) co_await core_.loop.Yield();
     state->lease.RemoveWaiting(here);
-    co_return Status{};
+    co_return flushed;
   }
   if (!writer_.HasRoom(*state, bytes)) co_return co_await writer_.MakeRoom(state, bytes);
   co_return co_await core_.Refresh(state);  // only a write that depends on the file's size gets here

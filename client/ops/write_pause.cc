@@ -45,7 +45,7 @@ Task<void> WritePause::FlushIncluded() {
   const std::vector<StatePtr> all(core_.to_write.begin(), core_.to_write.end());
   TaskGroup group(core_.loop);
   for (const StatePtr& state : all) {
-    if (!exempt_.contains(state->inode)) group.Spawn(writer_.Flush(state));
+    if (!exempt_.contains(state->inode)) group.Spawn(writer_.Drain(state));
   }
   co_await group.Join();
 }

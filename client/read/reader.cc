@@ -152,7 +152,9 @@ Task<Result<Payload>> Reader::ReadPiece(StatePtr state, uint64_t index, uint32_t
   Payload payload;
   // An abandoned write of this client may have left bytes beyond the end of the file, which EndOfData would take for
   // valid data. So commit first, which reports them to the metaserver.
-  if (state->uncommitted.IsTorn(index)) co_await writer_.Commit(state);
+  if (state->uncommitted.IsTorn(index)) {
+    CO_TRY(co_await writer_.Commit(state));
+  }
   if (ChunkWriterPtr local = state->writers.Find(index); local && !local->IsIdle()) {
     // The chunk has pending writes. Serve the read from the write buffer if that covers it, and otherwise wait for any
     // overlapping writes to reach the replicas.
@@ -161,7 +163,9 @@ Task<Result<Payload>> Reader::ReadPiece(StatePtr state, uint64_t index, uint32_t
       payload.push_back(std::move(copy));
       co_return payload;
     }
-    if (local->Overlaps(begin, end)) co_await writer_.SettleChunk(state, index);
+    if (local->Overlaps(begin, end)) {
+      CO_TRY(co_await writer_.SettleChunk(state, index));
+    }
   }
   SteadyTime deadline = Core::Now() + core_.options.timeout;
   Duration pause = 10ms;

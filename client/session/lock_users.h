@@ -35,6 +35,7 @@ class LockUsers {
   uint64_t InheritHandle(JournalEntry record);
   void LoseInherited();
   void RemoveHandle(uint64_t handle);
+  size_t handles() const { return handles_.size(); }
   // Records which process reads and writes through `handle` from now on. Only a mount serves several processes.
   void UsedBy(uint64_t handle, uint32_t process);
 

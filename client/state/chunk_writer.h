@@ -56,7 +56,8 @@ struct WriteOp {
   int corrupt_versions = 0;
   Duration waited{};      // the timeout of the last attempt if that expired; otherwise 0
   int timeouts = 0;       // attempts that timed out; each lengthens the next timeout
-  SteadyTime deadline{};  // when to give up; set at the first attempt
+  SteadyTime queued{};    // when the write joined its chunk's queue
+  SteadyTime deadline{};  // when the write becomes overdue; set at the first attempt
   // The latest metaserver transaction that the client knew of when it sent this write. It dates the write, to tell
   // whether a power cut came after it.
   TxnId seen;
@@ -66,6 +67,9 @@ struct WriteOp {
   bool LacksChecksums() const { return checksums.empty() && !payload.empty(); }
 };
 using WriteOpPtr = std::shared_ptr<WriteOp>;
+
+// Returns whether the error says that servers are away or busy, rather than that they refuse a write.
+inline bool IsOutage(const Error& error) { return IsRetryable(error.code) || IsSentAgain(error.code); }
 
 // Tracks the failures of writes to one chunk since the last success, and the retry backoff. After a failure nothing
 // more is sent until all requests in flight are answered and Writer::Recover has dealt with the error. Owner: a
@@ -152,6 +156,7 @@ struct ChunkWriter {
   size_t lane = 0;
   bool running = false;  // whether the coroutine that sends the queue is running
   SendFailures failures;
+  std::optional<Error> overdue;  // why the oldest write is still failing after options.timeout
   SyncProgress disks;
   // Set after this process has taken over the mount, if the previous process's writes to this chunk and version may
   // still arrive, or may have reached only some replicas. Locator::Fence makes the replicas reject late ones.

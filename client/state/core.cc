@@ -247,6 +247,13 @@ Task<Status> Core::OpensReported(StatePtr state, SteadyTime until) {
   co_return Status{};
 }
 
+Task<Status> Core::AwaitWrites(StatePtr state, SteadyTime until) {
+  co_await state->progress.Wait();
+  const Error* overdue = Now() >= until ? state->Overdue() : nullptr;
+  if (overdue) co_return Fail(*overdue);
+  co_return Status{};
+}
+
 Attr FromProto(const pb::Attr& from) {
   Attr attr;
   attr.inode = InodeId(from.inode());

@@ -149,6 +149,11 @@ struct Core {
   // Waits until the metaserver has answered the requests now in flight that tell it of opens of this file. Fails with
   // kTimeout at `until`.
   Task<Status> OpensReported(StatePtr state, SteadyTime until = SteadyTime::max());
+  // Waits for the next change of the file's state, for a caller that needs its pending writes to end. Fails if `until`
+  // has passed and those writes are overdue. They stay queued: a timeout ends a wait, but never an accepted write.
+  static Task<Status> AwaitWrites(StatePtr state, SteadyTime until);
+  // Returns when a program's call that begins now may fail because servers are away.
+  SteadyTime Deadline() const { return Now() + options.timeout; }
   static SteadyTime Now() { return std::chrono::steady_clock::now(); }
 };
 

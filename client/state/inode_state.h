@@ -62,6 +62,9 @@ struct InodeState {
   std::shared_ptr<EarlyCommit> early_commit;  // the asynchronous commit in flight, or null
   int renames = 0;                            // number of renames that wait for the file's writes to finish
   WriteErrors errors;
+  std::optional<Error> overdue;  // why a commit, or a merge of mapped pages, is still failing after options.timeout
+  // The size that a truncation will set once the earlier writes have ended; UINT64_MAX if none is waiting.
+  uint64_t cut_at = UINT64_MAX;
 
   // The chunks that all replicas have synced since this client's last write to them. The next FSYNC reports them to the
   // metaserver. Cleared when the lease ends, since other clients may then write to them.
@@ -138,6 +141,12 @@ struct InodeState {
   bool IsClean() const {
     return !uncommitted.IsPending() && !uncommitted.IsUnderWay() && !uncommitted.HasMtime() && writers.AllIdle() &&
            !HoldsBack();
+  }
+  // Returns why some pending write or commit is still failing after options.timeout, or null if none is.
+  const Error* Overdue() const {
+    const auto late = std::ranges::find_if(writers, [](const auto& entry) { return entry.second->overdue.has_value(); });
+    if (late != writers.end()) return &*late->second->overdue;
+    return overdue ? &*overdue : nullptr;
   }
   bool IsPinned() const { return pins_ > 0; }
 

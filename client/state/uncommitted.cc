@@ -124,6 +124,7 @@ Uncommitted::Commit Uncommitted::Begin(uint64_t unstored, SteadyTime now) {
   under_way_ = true;
   killing_ = std::exchange(kill_set_ids_, false);
   Commit commit{.end = StoredEnd(unstored), .mtime_ns = mtime_ns_, .kill_set_ids = killing_, .chunks = sent_};
+  committing_ = commit.end;
   reached_ = 0;
   pending_ = commit.end < applied_end_;
   if (!pending_) applied_end_ = 0;
@@ -136,17 +137,6 @@ Uncommitted::Commit Uncommitted::Begin(uint64_t unstored, SteadyTime now) {
   return commit;
 }
 
-void Uncommitted::TellTornAgain(const Commit& commit, SteadyTime now) {
-  for (const auto& [index, told] : commit.chunks) {
-    if (!told.torn) continue;
-    SentChunk& sent = sent_.try_emplace(index, told).first->second;
-    sent.torn = true;
-    ++sent.changes;
-    RecordSent(index);
-    Apply(now);
-  }
-}
-
 void Uncommitted::BeginRecord(int64_t now_ns) {
   under_way_ = true;
   mtime_ns_ = now_ns;
@@ -154,6 +144,7 @@ void Uncommitted::BeginRecord(int64_t now_ns) {
 
 void Uncommitted::DropRecord(bool tell, SteadyTime now) {
   under_way_ = false;
+  committing_ = 0;
   mtime_ns_ = 0;
   kill_set_ids_ |= std::exchange(killing_, false);
   if (!tell || sent_.empty()) return;
@@ -166,6 +157,7 @@ void Uncommitted::DropRecord(bool tell, SteadyTime now) {
 
 void Uncommitted::End(const Commit& commit, bool idle) {
   under_way_ = killing_ = false;
+  committing_ = 0;
   if (record_) {
     StoreWord(record_->applied_end, applied_end_);
     StoreWord(record_->kill_set_ids, kill_set_ids_);

@@ -71,8 +71,8 @@ class Uncommitted {
   void KillSetIds(const Cred& writer, uint32_t gid);
   uint64_t end() const { return end_; }
   // Lowers the uncommitted file size to `end` after a write was refused and its caller got the error. The size still
-  // includes all data that the chunkservers have applied. Requires that no commit is in flight.
-  void TakeBack(uint64_t end) { end_ = std::max(end, applied_end_); }
+  // includes all data that the chunkservers have applied.
+  void TakeBack(uint64_t end) { end_ = std::max({end, applied_end_, committing_}); }
   bool HasMtime() const { return mtime_ns_ != 0; }
   // Updates `attr`, which came from the metaserver, with the uncommitted size, times and mode.
   void ApplyTo(Attr& attr) const;
@@ -132,9 +132,6 @@ class Uncommitted {
   // Finishes a commit, and forgets the changes that it has reported to the metaserver. `idle` says that no other write
   // is pending; otherwise the mtime is kept for the next commit.
   void End(const Commit& commit, bool idle);
-  // Call this after `commit` has failed. If it reported chunks that may have stray bytes beyond the end of the file,
-  // makes the next commit report those chunks again.
-  void TellTornAgain(const Commit& commit, SteadyTime now);
   // Returns whether a commit is in flight, or an atomic append, which ends with a commit.
   bool IsUnderWay() const { return under_way_; }
 
@@ -165,6 +162,7 @@ class Uncommitted {
   uint64_t reached_ = 0;  // at most applied_end_
   std::map<uint64_t, SentChunk> sent_;
   bool under_way_ = false;
+  uint64_t committing_ = 0;  // the size that the commit in flight reports
 
   Journal* journal_ = nullptr;
   // This state's copy in the crash journal. It keeps the values of a commit in flight until that commit ends.

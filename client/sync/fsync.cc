@@ -71,20 +71,21 @@ Task<Result<pb::FsyncResponse>> Fsync::Ask(StatePtr state, bool data_only, std::
 }
 
 Task<void> Fsync::AskBeside(StatePtr state, bool times, std::shared_ptr<OneShot<Result<pb::FsyncResponse>>> answer) {
-  std::shared_ptr<OneShot<TxnId>> commit;
+  std::shared_ptr<OneShot<Result<TxnId>>> commit;
   if (times) {
     state->uncommitted.Apply(Core::Now());
-    commit = std::make_shared<OneShot<TxnId>>(core_.loop);
+    commit = std::make_shared<OneShot<Result<TxnId>>>(core_.loop);
     core_.tasks.Spawn(CommitBeside(state, commit));
   }
   TxnId durable;
   Result<pb::FsyncResponse> asked = co_await Ask(state, !times, {}, &durable);
   if (commit) {
-    OneShot<TxnId>& shot = *commit;
-    const TxnId committed = co_await shot;
+    OneShot<Result<TxnId>>& shot = *commit;
+    const Result<TxnId> committed = co_await shot;
+    if (!committed) asked = Fail(committed.error());
     // Fail if FSYNC did not make the commit durable, or a later one that another thread's close may have sent
     // meanwhile.
-    if (asked && durable < std::max(committed, state->committed))
+    if (asked && durable < std::max(*committed, state->committed))
       asked = Fail(ErrorCode::kBusy, "FSYNC has overtaken the commit");
   }
   answer->Set(std::move(asked));
@@ -93,7 +94,7 @@ Task<void> Fsync::AskBeside(StatePtr state, bool times, std::shared_ptr<OneShot<
 Task<Status> Fsync::Sync(StatePtr state, bool data_only) {
   const uint64_t errors = state->errors.count(), raises = state->raises;
   if (data_only && NeedsNoMetaserver(core_, *state)) {
-    co_await writer_.Settle(state, true);
+    CO_TRY(co_await writer_.Settle(state, true));
     if (state->errors.count() == errors && state->raises == raises && state->writers.AllSynced() &&
         NeedsNoMetaserver(core_, *state))
       co_return Status{};
@@ -105,7 +106,7 @@ Task<Status> Fsync::Sync(StatePtr state, bool data_only) {
     beside = std::make_shared<OneShot<Result<pb::FsyncResponse>>>(core_.loop);
     core_.tasks.Spawn(AskBeside(state, !data_only, beside));
   }
-  co_await writer_.Settle(state, true);
+  CO_TRY(co_await writer_.Settle(state, true));
   if (beside) {
     OneShot<Result<pb::FsyncResponse>>& answer = *beside;
     Result<pb::FsyncResponse> asked = co_await answer;
@@ -129,23 +130,24 @@ Task<Status> Fsync::Stabilize(StatePtr state) {
   co_return co_await losses_.CheckFile(state, TxnId(answer.doubt_txn()), false);
 }
 
-Task<void> Fsync::CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> committed) {
-  co_await writer_.Commit(state);
-  committed->Set(state->committed);
+Task<void> Fsync::CommitBeside(StatePtr state, std::shared_ptr<OneShot<Result<TxnId>>> committed) {
+  const Status answered = co_await writer_.Commit(state);
+  if (answered) committed->Set(state->committed);
+  else committed->Set(Fail(answered.error()));
 }
 
 // Commits the file's size, syncs the chunks that other clients have written, and makes the metadata durable. FSYNC is
 // sent without waiting for the commit's answer, since it nearly always executes after the commit. If their transaction
 // numbers show that it did not, FSYNC is sent again.
 Task<Status> Fsync::Finish(StatePtr state, bool data_only, uint64_t errors) {
-  std::shared_ptr<OneShot<TxnId>> commit;
+  std::shared_ptr<OneShot<Result<TxnId>>> commit;
   const bool commits = !data_only || !OnlyTimesLeft(*state);
   if (commits && state->uncommitted.IsPending() && !state->uncommitted.IsUnderWay() &&
       state->errors.count() == errors) {
-    commit = std::make_shared<OneShot<TxnId>>(core_.loop);
+    commit = std::make_shared<OneShot<Result<TxnId>>>(core_.loop);
     core_.tasks.Spawn(CommitBeside(state, commit));
   } else if (commits) {
-    co_await writer_.Commit(state);
+    CO_TRY(co_await writer_.Commit(state));
   }
   CO_TRY(state->errors.Since(errors));
   for (int in_vain = 0; in_vain < kSyncRounds;) {
@@ -156,8 +158,8 @@ Task<Status> Fsync::Finish(StatePtr state, bool data_only, uint64_t errors) {
     TxnId durable, committed;
     Result<pb::FsyncResponse> response = co_await Ask(state, data_only, told, &durable);
     if (commit) {
-      OneShot<TxnId>& answer = *commit;
-      committed = co_await answer;
+      OneShot<Result<TxnId>>& answer = *commit;
+      CO_TRY_ASSIGN(committed, co_await answer);
       commit = nullptr;
       CO_TRY(state->errors.Since(errors));
     }

@@ -30,7 +30,7 @@ class Fsync {
   Task<Result<pb::FsyncResponse>> Ask(StatePtr state, bool data_only, std::vector<ChunkId> synced,
                                       TxnId* durable = nullptr);
   Task<Status> Finish(StatePtr state, bool data_only, uint64_t errors);
-  Task<void> CommitBeside(StatePtr state, std::shared_ptr<OneShot<TxnId>> committed);
+  Task<void> CommitBeside(StatePtr state, std::shared_ptr<OneShot<Result<TxnId>>> committed);
   // Sends FSYNC to the metaserver while the data is still being flushed, and puts the result into `answer`. If `times`
   // is set, also commits the file's new timestamps; the answer is then kBusy if the FSYNC did not make that commit
   // durable.

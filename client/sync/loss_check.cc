@@ -96,7 +96,7 @@ Task<Status> LossCheck::CheckChunk(StatePtr state, ChunkWriterPtr chunk, TxnId d
       state->errors.Add(lost);
       co_return Fail(std::move(lost));
     }
-    co_await writer_.SettleChunk(state, chunk->index);
+    CO_TRY(co_await writer_.SettleChunk(state, chunk->index));
   }
   if (!chunk->disks.unstable()) co_return Status{};
   co_return Fail(ErrorCode::kBusy, "the file is being written faster than it can be checked");

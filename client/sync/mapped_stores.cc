@@ -39,7 +39,7 @@ Task<void> MappedStores::Release(StatePtr state) {
   }
   state->held.Clear();
   state->progress.WakeAll();
-  if (state->lease.KeepsExpecting()) co_await writer_.Flush(state);
+  if (state->lease.KeepsExpecting()) co_await writer_.Drain(state);
   state->lease.KeepExpecting(false);
   writer_.Rest(state);
 }
@@ -82,7 +82,7 @@ Task<void> MappedStores::FlushCompanions(StatePtr state) {
   for (const StatePtr& other : UnstoredCompanions(*state)) {
     // Skip a file whose writes are being kept back. Its own lease recall may be waiting for this file, so flushing it
     // could deadlock.
-    if (!other->HoldsBack()) co_await writer_.Flush(other);
+    if (!other->HoldsBack()) co_await writer_.Drain(other);
   }
 }
 
@@ -100,7 +100,7 @@ Task<Status> MappedStores::Merge(StatePtr state) {
   const uint64_t errors = state->errors.count();
   state->uncommitted.Write(core_.session.Clock());
   state->uncommitted.Apply(Core::Now());
-  co_await writer_.Commit(state);
+  while (!co_await writer_.Commit(state)) continue;
   CO_TRY(state->errors.Since(errors));
   state->locations.Clear();
 
@@ -126,8 +126,15 @@ Task<Status> MappedStores::Fetch(StatePtr state, std::vector<Block*> blocks, Buf
     const uint64_t begin = blocks[first]->offset;
     while (behind < blocks.size() && blocks[behind]->offset < begin + kMaxIo) ++behind;
     const size_t length = blocks[behind - 1]->offset + blocks[behind - 1]->page.size() - begin;
-    CO_TRY_ASSIGN(const Payload read, co_await reader_.Read(state, begin, length));
-    const Buffer all = Flatten(read);
+    Result<Payload> read = co_await reader_.Read(state, begin, length);
+    while (!read && IsOutage(read.error()) && !core_.stopping) {
+      state->overdue = read.error();
+      co_await core_.loop.Sleep(SendFailures::kLongestPause);
+      read = co_await reader_.Read(state, begin, length);
+    }
+    state->overdue.reset();
+    if (!read) co_return Fail(std::move(read).error());
+    const Buffer all = Flatten(*read);
     for (size_t i = first; i < behind; ++i) {
       Block& block = *blocks[i];
       std::string bytes(all.view().substr(std::min<size_t>(block.offset - begin, all.size()), block.page.size()));

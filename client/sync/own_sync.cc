@@ -58,7 +58,12 @@ Task<void> OwnSync::RunRounds(InodeId root) {
 
 Task<Status> OwnSync::Round(InodeId root) {
   if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
-  co_await writer_.FlushAll();
+  const Status flushed = co_await writer_.FlushAll();  // if one file is stuck, still sync the others
+  CO_TRY(co_await SyncSent(root));
+  co_return flushed;
+}
+
+Task<Status> OwnSync::SyncSent(InodeId root) {
   co_await core_.session.EarlyAnswered();
   std::vector<InodeId> files = UnsyncedFiles(kFewFiles + 1);
   if (files.size() > kFewFiles) co_return co_await SyncCluster();

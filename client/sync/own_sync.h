@@ -33,6 +33,7 @@ class OwnSync {
   using Outcome = std::shared_ptr<std::optional<Status>>;
   Task<void> RunRounds(InodeId root);
   Task<Status> Round(InodeId root);
+  Task<Status> SyncSent(InodeId root);
   Task<Status> SyncCluster();
   std::vector<InodeId> UnsyncedFiles(size_t limit) const;
   Task<void> SyncFiles(std::vector<InodeId>* left, Status* result);

@@ -146,8 +146,9 @@ bool Writer::IsStuck(const ChunkWriter& writer, SteadyTime now) const {
 }
 
 Task<Status> Writer::MakeRoom(StatePtr file, size_t bytes) {
-  while (!HasRoom(*file, bytes)) {
+  for (const SteadyTime until = core_.Deadline(); !HasRoom(*file, bytes);) {
     if (core_.stopping) co_return Fail(ErrorCode::kCancelled, "the client is stopping");
+    if (overdue_ && Core::Now() >= until) co_return Fail(*overdue_);
     // The write buffer is shared by all files, so send the buffered writes of all of them.
     std::vector<StatePtr> all(core_.to_write.begin(), core_.to_write.end());
     for (const StatePtr& state : all) Push(state);
@@ -192,6 +193,7 @@ WriteOpPtr Writer::MakeOp(WriteBatch batch) {
 
 void Writer::Enqueue(const StatePtr& state, const ChunkWriterPtr& writer, WriteOpPtr op) {
   op->seq = op->write_id = core_.next_seq++;
+  op->queued = Core::Now();
   if (op->LacksChecksums()) core_.tasks.Spawn(AddChecksums(&core_.workers, state, op));
   writer->queue.push_back(std::move(op));
   Start(state, writer);
@@ -264,66 +266,80 @@ Task<Status> Writer::PutThrough(StatePtr state, uint64_t since) {
     state->uncommitted.Reached(end);
     co_return status;
   }
-  // The write failed, so undo its extension of the file's size, once no commit is in flight.
-  while (state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
+  // The write failed, so undo its extension of the file's size.
   state->uncommitted.TakeBack(state->writers.written_end());
   co_return status;
 }
 
-Task<void> Writer::Settle(StatePtr state, bool sync) {
-  while (state->HoldsBack()) co_await state->progress.Wait();
+Task<Status> Writer::Settle(StatePtr state, bool sync) {
+  const SteadyTime until = core_.Deadline();
+  while (state->HoldsBack()) {
+    CO_TRY(co_await Core::AwaitWrites(state, until));
+  }
   ++state->awaited;
   turns_.WakeAll();
   Push(state, sync);
-  co_await AllSettled(state);
+  Status settled = co_await AllSettled(state, until);
   --state->awaited;
+  co_return settled;
 }
 
 Task<void> Writer::SettleQuietly(StatePtr state) {
   while (state->HoldsBack()) co_await state->progress.Wait();
   Push(state);
-  co_await AllSettled(state);
+  (void)co_await AllSettled(state, SteadyTime::max());
 }
 
-Task<void> Writer::AllSettled(StatePtr state) {
+Task<Status> Writer::AllSettled(StatePtr state, SteadyTime until) {
   const uint64_t last = core_.next_seq, end = state->uncommitted.end();
   auto waits = [last](const auto& entry) { return entry.second->HasOlderThan(last); };
-  while (std::ranges::any_of(state->writers, waits)) co_await state->progress.Wait();
+  while (std::ranges::any_of(state->writers, waits)) {
+    CO_TRY(co_await Core::AwaitWrites(state, until));
+  }
   state->uncommitted.Reached(end);
+  co_return Status{};
 }
 
-Task<void> Writer::SettleChunk(StatePtr state, uint64_t index) {
-  ChunkWriterPtr writer = state->writers.Find(index);
-  if (!writer) co_return;
+Task<Status> Writer::SettleChunk(StatePtr state, uint64_t index) {
+  Status settled;
+  const ChunkWriterPtr writer = state->writers.Find(index);
+  if (!writer) co_return settled;
   ++state->awaited;
   turns_.WakeAll();
   Cut(state, writer, true);
   const uint64_t last = core_.next_seq;
-  while (writer->HasOlderThan(last)) co_await state->progress.Wait();
+  const SteadyTime until = core_.Deadline();
+  while (settled && writer->HasOlderThan(last)) settled = co_await Core::AwaitWrites(state, until);
   --state->awaited;
+  co_return settled;
 }
 
-Task<void> Writer::Flush(StatePtr state) {
-  co_await Settle(state);
-  co_await Commit(state);
+Task<Status> Writer::Flush(StatePtr state) {
+  CO_TRY(co_await Settle(state));
+  co_return co_await Commit(state);
+}
+
+Task<void> Writer::Drain(StatePtr state) {
+  while (!co_await Flush(state)) continue;
 }
 
 Task<void> Writer::FlushQuietly(StatePtr state) {
   co_await SettleQuietly(state);
-  co_await Commit(state);
+  while (!co_await Commit(state)) continue;
 }
 
-Task<void> Writer::FlushOne(StatePtr state, size_t* left, WaitList* done) {
-  co_await Flush(state);
-  if (--*left == 0) done->WakeAll();
+Task<void> Writer::FlushOne(StatePtr state, Status* all) {
+  const Status flushed = co_await Flush(state);
+  if (!flushed) *all = Fail(flushed.error().code, core_.leases.NameOf(state->inode) + ": " + flushed.error().message);
 }
 
-Task<void> Writer::FlushAll() {
-  std::vector<StatePtr> all(core_.to_write.begin(), core_.to_write.end());
-  size_t left = all.size();
-  WaitList done(core_.loop);
-  for (const StatePtr& state : all) core_.tasks.Spawn(FlushOne(state, &left, &done));
-  while (left > 0) co_await done.Wait();
+Task<Status> Writer::FlushAll() {
+  const std::vector<StatePtr> files(core_.to_write.begin(), core_.to_write.end());
+  Status all;
+  TaskGroup group(core_.loop);
+  for (const StatePtr& state : files) group.Spawn(FlushOne(state, &all));
+  co_await group.Join();
+  co_return all;
 }
 
 Task<void> Writer::BlockWrites(StatePtr state) {
@@ -331,10 +347,15 @@ Task<void> Writer::BlockWrites(StatePtr state) {
   state->writes_blocked = true;
 }
 
-Task<void> Writer::BeginTruncation(StatePtr state) {
+Task<Status> Writer::BeginTruncation(StatePtr state, uint64_t size) {
   while (state->writes_blocked) co_await state->progress.Wait();
   state->writes_blocked = true;
-  if (!state->IsClean() && !state->lease.HoldsPages()) co_await Flush(state);
+  if (state->IsClean() || state->lease.HoldsPages()) co_return Status{};
+  state->cut_at = size;
+  Status flushed = co_await Flush(state);
+  state->cut_at = UINT64_MAX;
+  if (!flushed) AllowWrites(state);
+  co_return flushed;
 }
 
 void Writer::AllowWrites(const StatePtr& state) {
@@ -348,7 +369,12 @@ void Writer::Tick() {
   auto now = Core::Now();
   bool stuck = false;
   std::vector<StatePtr> all(core_.to_write.begin(), core_.to_write.end());
+  overdue_.reset();
   for (const StatePtr& state : all) {
+    if (const Error* why = state->Overdue()) {  // the waits for these writes have deadlines, but no timers
+      overdue_ = *why;
+      state->progress.WakeAll();
+    }
     if (state->HoldsBack()) continue;
     std::vector<ChunkWriterPtr> old;
     for (const auto& [index, writer] : state->writers) {
@@ -365,7 +391,7 @@ void Writer::Tick() {
       Rest(state);
     }
   }
-  if (!std::exchange(any_stuck_, stuck) && stuck) core_.room.WakeAll();
+  if ((!std::exchange(any_stuck_, stuck) && stuck) || overdue_) core_.room.WakeAll();
 }
 
 }  // namespace shoal::client

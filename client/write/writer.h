@@ -11,8 +11,12 @@ namespace shoal::client {
 // necessary after the metaserver has recovered the chunk. Writes that the replicas have acknowledged are then committed
 // to the metaserver, which records the file's new size.
 //
-// Owner: EngineImpl; runs on its event loop. Errors of background work are stored in InodeState::errors. The functions
-// that return a status fail with kCancelled when the engine stops.
+// While servers are away, a write whose caller has returned is retried without limit, and so is its commit. After
+// options.timeout it is "overdue". A function that returns a status then fails, once it has itself waited that long,
+// and its caller must not count on the writes having ended. The other functions go on waiting.
+//
+// Owner: EngineImpl; runs on its event loop. If a server refuses a write, or the engine stops, the write is abandoned,
+// and the error is stored in InodeState::errors.
 class Writer {
  public:
   // How often a buffered write is retried for lack of space. With growing pauses that takes about four seconds, in
@@ -62,32 +66,34 @@ class Writer {
   Task<Result<std::optional<uint64_t>>> Append(StatePtr state, Payload record, std::vector<uint32_t> users);
   // Sends the file's buffered writes, and waits until all earlier writes have been applied by the replicas or
   // abandoned.
-  Task<void> Settle(StatePtr state, bool sync = false);
+  Task<Status> Settle(StatePtr state, bool sync = false);
   // Flushes the file's data like Settle, for use when no program waits for the result, as after a close. After a server
   // failure, other files' chunks may then be recovered first.
   Task<void> SettleQuietly(StatePtr state);
-  Task<void> SettleChunk(StatePtr state, uint64_t index);
+  Task<Status> SettleChunk(StatePtr state, uint64_t index);
   // Tells the metaserver the size and mtime that result from the writes that the replicas have applied, and waits for
   // its answer.
-  Task<void> Commit(StatePtr state);
+  Task<Status> Commit(StatePtr state);
   // Commits like Commit, but may return as soon as the request has left this process. It does so only under the
   // exclusive lease, since other clients then can't see the file before the commit is done.
-  Task<void> CommitEarly(StatePtr state);
+  Task<Status> CommitEarly(StatePtr state);
   // Sends the file's buffered writes, waits for the replicas, and commits the new size to the metaserver.
-  Task<void> Flush(StatePtr state);
-  Task<void> FlushQuietly(StatePtr state);  // the same with SettleQuietly
+  Task<Status> Flush(StatePtr state);
+  Task<void> Drain(StatePtr state);         // the same, however long it takes
+  Task<void> FlushQuietly(StatePtr state);  // like Drain, with SettleQuietly
   // Flushes the file before a rename. If the commit of its size could be sent asynchronously, returns that commit
   // without waiting for the answer; otherwise waits and returns null. The metaserver executes such a commit before all
   // later requests, and the rename must carry the size that it sets (RenameRequest.committed_size).
-  Task<std::shared_ptr<EarlyCommit>> FlushForRename(StatePtr state);
-  Task<void> FlushAll();
+  Task<Result<std::shared_ptr<EarlyCommit>>> FlushForRename(StatePtr state);
+  Task<Status> FlushAll();
   // Makes new writes to the file wait until AllowWrites, for an operation that needs the file's size to stay fixed.
   // First waits until no other operation is blocking writes, and no lease recall is collecting mapped pages.
   Task<void> BlockWrites(StatePtr state);
-  // Blocks writes for a truncation, and flushes the earlier ones. It can't wait for a recall, because the kernel writes
-  // no pages back until the truncation has ended. So it overtakes the pages that a recall has collected, and the caller
-  // must cut those too (MappedStores::Cut).
-  Task<void> BeginTruncation(StatePtr state);
+  // Blocks writes for a truncation to `size`, and flushes the earlier ones. Overdue writes beyond `size` are abandoned.
+  // If this fails, writes are not blocked. It can't wait for a recall, because the kernel writes no pages back until
+  // the truncation has ended. So it overtakes the pages that a recall has collected, and the caller must cut those too
+  // (MappedStores::Cut).
+  Task<Status> BeginTruncation(StatePtr state, uint64_t size);
   void AllowWrites(const StatePtr& state);
 
   // Call this when a write request or commit of the file has ended. If none is left, it may remove the file's state
@@ -105,7 +111,7 @@ class Writer {
   WriteOpPtr MakeOp(WriteBatch batch);
   void Enqueue(const StatePtr& state, const ChunkWriterPtr& writer, WriteOpPtr op);
   void Start(const StatePtr& state, const ChunkWriterPtr& writer);
-  Task<void> AllSettled(StatePtr state);
+  Task<Status> AllSettled(StatePtr state, SteadyTime until);
   // Waits until each of `ops` has been applied by all replicas or abandoned. Returns the first error.
   static Task<Status> AllArrived(StatePtr state, const std::vector<WriteOpPtr>* ops);
   Task<void> Run(StatePtr state, ChunkWriterPtr writer);
@@ -123,10 +129,14 @@ class Writer {
                const pb::WriteChunkResponse& answer);
   Task<Status> Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr location, Error error);
   Task<Result<LocationPtr>> ReportInTurn(StatePtr state, ChunkWriterPtr writer, LocationPtr location, ErrorCode reason);
-  // Returns the deadline for giving up on `op`. The first call sets it to options.timeout from now.
+  // Returns when `op` becomes overdue. The first call sets that to options.timeout from now.
   SteadyTime StartClock(WriteOp& op) const;
+  void Failed(const StatePtr& state, ChunkWriter& writer, const Error& error);
+  Task<void> PauseAfter(StatePtr state, ChunkWriterPtr writer, Error error);
+  bool IsUnwanted(const InodeState& state, const ChunkWriter& writer) const;
   void GiveUp(const StatePtr& state, ChunkWriter& writer, const Error& error);
-  void GiveUpAwaited(const StatePtr& state, ChunkWriter& writer, const Error& error);
+  void GiveUpAwaited(const StatePtr& state, ChunkWriter& writer, const Error& error,
+                     SteadyTime queued_until = SteadyTime::max());
   void GiveUpLost(InodeState& state, ChunkWriter& writer, const WriteOpPtr& op, const Error& error);
   // Returns whether the error `why` makes a further commit pointless: the file is gone, another client has changed it,
   // or this client is stopping.
@@ -142,11 +152,16 @@ class Writer {
   static uint64_t StoredEnd(const InodeState& state) {
     return state.uncommitted.StoredEnd(state.writers.FirstPendingFrom(state.attr.size));
   }
-  Task<void> CommitOnce(StatePtr state);
+  // Waits until no commit of the file is in flight.
+  Task<Status> AwaitCommit(StatePtr state) const;
+  Task<Status> CommitOnce(StatePtr state);
+  Task<Status> SendCommit(StatePtr state, Uncommitted::Commit commit, pb::CommitWriteRequest request,
+                          bool asynchronous);
+  Task<void> RepeatCommit(StatePtr state, Uncommitted::Commit commit, pb::CommitWriteRequest request);
   pb::CommitWriteRequest RequestFor(const InodeState& state, Uncommitted::Commit& commit) const;
   void Committed(InodeState& state, const Uncommitted::Commit& commit, const pb::CommitWriteResponse& response,
                  uint64_t since);
-  Task<void> FlushOne(StatePtr state, size_t* left, WaitList* done);
+  Task<void> FlushOne(StatePtr state, Status* all);
   Task<void> CommitInBackground(StatePtr state);
   std::vector<WriteOpPtr> SendRecord(const StatePtr& state, uint64_t begin, const Payload& record);
   Task<Result<bool>> CommitRecord(StatePtr state, uint64_t begin, uint64_t end, uint64_t epoch);
@@ -168,6 +183,7 @@ class Writer {
   size_t sending_ = 0;        // number of chunks whose writes are being sent
   bool any_stuck_ = false;    // whether the last Tick found a chunk whose oldest write had been pending for kStuckAfter
   size_t quiet_reports_ = 0;  // number of chunk recoveries in flight for writes that no caller waits for
+  std::optional<Error> overdue_;  // why some file's writes were overdue at the last Tick
   // Wakes the tasks that wait to request a chunk recovery: when a recovery ends, when a caller begins to wait for a
   // file's writes, and at each Tick.
   WaitList turns_;

@@ -14,7 +14,7 @@ namespace shoal::client {
 Task<Result<std::optional<uint64_t>>> Writer::Append(StatePtr state, Payload record, std::vector<uint32_t> users) {
   // Flush and commit earlier writes first, so that the committed size is the true end of the file.
   const uint64_t errors = state->errors.count(), losses = core_.session.losses();
-  co_await Flush(state);
+  CO_TRY(co_await Flush(state));
   CO_TRY(state->errors.Since(errors));
   const size_t size = PayloadSize(record);
   CO_TRY(co_await MakeRoom(state, size));

@@ -48,35 +48,44 @@ Task<Result<pb::CommitWriteResponse>> AwaitEarlyCommit(Core* core, StatePtr stat
 
 }  // namespace
 
-Task<void> Writer::Commit(StatePtr state) {
-  // A commit in flight may have begun before the last write was applied, so wait for it and then commit what is left.
-  while (state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
-  if (state->uncommitted.IsPending()) co_await CommitOnce(state);
-  Rest(state);
+Task<Status> Writer::AwaitCommit(StatePtr state) const {
+  for (const SteadyTime until = core_.Deadline(); state->uncommitted.IsUnderWay();) {
+    CO_TRY(co_await Core::AwaitWrites(state, until));
+  }
+  co_return Status{};
 }
 
-Task<void> Writer::CommitEarly(StatePtr state) {
-  const bool alone = core_.leases.ModeOf(state->inode) == LeaseMode::kExclusive;
-  if (!alone || state->uncommitted.IsUnderWay() || !core_.session.MayCallEarly()) {
-    co_await Commit(state);
-    co_return;
+Task<Status> Writer::Commit(StatePtr state) {
+  // A commit in flight may have begun before the last write was applied, so wait for it and then commit what is left.
+  CO_TRY(co_await AwaitCommit(state));
+  if (state->uncommitted.IsPending()) {
+    CO_TRY(co_await CommitOnce(state));
   }
+  Rest(state);
+  co_return Status{};
+}
+
+Task<Status> Writer::CommitEarly(StatePtr state) {
+  const bool alone = core_.leases.ModeOf(state->inode) == LeaseMode::kExclusive;
+  if (!alone || state->uncommitted.IsUnderWay() || !core_.session.MayCallEarly()) co_return co_await Commit(state);
   core_.tasks.Spawn(CommitInBackground(state));
   core_.session.SendNow();
+  co_return Status{};
 }
 
-Task<std::shared_ptr<EarlyCommit>> Writer::FlushForRename(StatePtr state) {
+Task<Result<std::shared_ptr<EarlyCommit>>> Writer::FlushForRename(StatePtr state) {
   ++state->renames;  // set before waiting, so that a commit begun by a close meanwhile can be asynchronous too
-  co_await Settle(state);
-  core_.tasks.Spawn(CommitInBackground(state));
+  const Status settled = co_await Settle(state);
+  if (settled) core_.tasks.Spawn(CommitInBackground(state));
   --state->renames;
+  CO_TRY(settled);
   if (state->early_commit && !state->uncommitted.IsPending()) co_return state->early_commit;
-  co_await Commit(state);
+  CO_TRY(co_await Commit(state));
   co_return nullptr;
 }
 
 Task<void> Writer::CommitInBackground(StatePtr state) {
-  if (!state->uncommitted.IsUnderWay() && state->uncommitted.IsPending()) co_await CommitOnce(state);
+  if (!state->uncommitted.IsUnderWay() && state->uncommitted.IsPending()) (void)co_await CommitOnce(state);
   Rest(state);
 }
 
@@ -115,12 +124,26 @@ void Writer::Committed(InodeState& state, const Uncommitted::Commit& commit, con
   ApplyAttr(state, core_.AttrOf(response.attr(), since, true), true);
 }
 
-Task<void> Writer::CommitOnce(StatePtr state) {
+Task<Status> Writer::CommitOnce(StatePtr state) {
   Uncommitted::Commit commit = state->uncommitted.Begin(StoredEnd(*state), Core::Now());
   pb::CommitWriteRequest request = RequestFor(*state, commit);
+  const bool asynchronous = MayBeEarly(core_, *state, commit);
+  return SendCommit(std::move(state), std::move(commit), std::move(request), asynchronous);
+}
+
+Task<void> Writer::RepeatCommit(StatePtr state, Uncommitted::Commit commit, pb::CommitWriteRequest request) {
+  co_await core_.loop.Sleep(SendFailures::kLongestPause);
+  (void)co_await SendCommit(state, std::move(commit), std::move(request), false);
+  Rest(state);
+}
+
+// Fails only if the metaserver is away for options.timeout. The commit then stays in flight, and is repeated in the
+// background.
+Task<Status> Writer::SendCommit(StatePtr state, Uncommitted::Commit commit, pb::CommitWriteRequest request,
+                                bool asynchronous) {
   Result<pb::CommitWriteResponse> response = Fail(ErrorCode::kSessionEnded);
   uint64_t since = core_.leases.Now(), losses = core_.session.losses();
-  if (MayBeEarly(core_, *state, commit)) {
+  if (asynchronous) {
     state->early_commit = std::make_shared<EarlyCommit>(EarlyCommit{.size = commit.end, .mtime_ns = commit.mtime_ns});
     response = co_await AwaitEarlyCommit(&core_, state, request);
   }
@@ -142,6 +165,16 @@ Task<void> Writer::CommitOnce(StatePtr state) {
       since = early->renamed;
     }
   }
+  if (!response && IsOutage(response.error()) && !core_.stopping) {
+    if (!state->overdue)
+      LogWarning("{}: its new size can't be saved yet, and is kept until it can: {}", core_.leases.NameOf(state->inode),
+                 ToString(response.error()));
+    state->overdue = response.error();
+    core_.leases.Changed(state->inode);  // the commit may have been executed despite the error
+    core_.tasks.Spawn(RepeatCommit(state, std::move(commit), std::move(request)));
+    co_return Fail(std::move(response).error());
+  }
+  state->overdue.reset();
   // Record the error before End removes the uncommitted size from the crash journal.
   if (!response) state->errors.Add(response.error());
   state->uncommitted.End(commit, state->writers.AllIdle());
@@ -152,12 +185,12 @@ Task<void> Writer::CommitOnce(StatePtr state) {
   } else {
     core_.write_errors.Add();
     LogError("{}: its new size could not be saved: {}", core_.leases.NameOf(state->inode), ToString(response.error()));
-    core_.leases.Changed(state->inode);  // the commit may have been executed despite the error
-    if (IsRetryable(response.error().code)) state->uncommitted.TellTornAgain(commit, Core::Now());
+    core_.leases.Changed(state->inode);
   }
   state->progress.WakeAll();
   // Yield after a failure, or a caller that retries at once would starve the tasks just woken.
   if (!response) co_await core_.loop.Yield();
+  co_return Status{};
 }
 
 // Once the file has no pending writes or commits, forgets its uncommitted size and times, so that the metaserver's

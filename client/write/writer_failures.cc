@@ -29,21 +29,48 @@ SteadyTime Writer::StartClock(WriteOp& op) const {
   return op.deadline;
 }
 
+// Decides what `error`, with which an attempt has failed, means for the chunk's queued writes. A refusal ends them. An
+// outage ends, after options.timeout, only those whose callers are still waiting and can be told.
+void Writer::Failed(const StatePtr& state, ChunkWriter& writer, const Error& error) {
+  if (!IsOutage(error)) return GiveUp(state, writer, error);
+  if (writer.queue.empty() || Core::Now() < StartClock(*writer.queue.front())) return;
+  GiveUpAwaited(state, writer, error, Core::Now() - core_.options.timeout);
+  if (writer.queue.empty()) return;
+  if (IsUnwanted(*state, writer)) return GiveUp(state, writer, error);
+  if (!writer.overdue)
+    LogWarning("{}: {} bytes can't be written yet, and are kept until they can, or the file is removed: {}",
+               core_.leases.NameOf(state->inode), writer.bytes(), ToString(error));
+  writer.overdue = error;
+  state->progress.WakeAll();
+}
+
+Task<void> Writer::PauseAfter(StatePtr state, ChunkWriterPtr writer, Error error) {
+  Failed(state, *writer, error);
+  if (!writer->queue.empty()) co_await core_.loop.Sleep(writer->failures.NextPause());
+}
+
+// Returns whether nobody will read the chunk's queued writes, because the file is removed and closed, or a truncation
+// is about to cut them off. That is how users free the buffer from a chunk that never returns.
+bool Writer::IsUnwanted(const InodeState& state, const ChunkWriter& writer) const {
+  const bool removed = state.attr.change > 0 && state.attr.nlink == 0;
+  if (removed && std::cmp_less_equal(state.lock_users.handles(), state.closing_handles)) return true;
+  const auto is_cut = [&](const WriteOpPtr& op) { return writer.index * kChunkSize + op->begin >= state.cut_at; };
+  return core_.session.connected() && std::ranges::all_of(writer.queue, is_cut);
+}
+
 // Prepares the next attempt after a write to the chunk has failed: pauses, and has the metaserver recover the chunk if
-// `error` calls for that. Requires that none of the chunk's writes is in flight. If this fails, all its queued writes
-// are abandoned.
+// `error` calls for that. Requires that none of the chunk's writes is in flight.
 Task<Status> Writer::Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr location, Error error) {
+  Failed(state, *writer, {ErrorCode::kTimeout, "cannot write: " + error.message});
   if (writer->queue.empty()) co_return Status{};
-  SteadyTime deadline = writer->queue.front()->deadline;
-  if (deadline != SteadyTime{} && Core::Now() >= deadline)
-    co_return Fail(ErrorCode::kTimeout, "cannot write: " + error.message);
+  const SteadyTime deadline = StartClock(*writer->queue.front());
   const uint64_t epoch = state->lease.epoch();
   if (Duration pause = writer->failures.NextPause(); pause > Duration{0}) co_await core_.loop.Sleep(pause);
   const bool forgotten = state->lease.epoch() != epoch;  // the lease ended meanwhile, so `location` is no longer valid
   if (core_.stopping || !location || location->replicas.empty() || location->coded || forgotten) co_return Status{};
   switch (error.code) {
     case ErrorCode::kOverloaded:
-      if (deadline != SteadyTime{} && Core::Now() - (deadline - core_.options.timeout) > kLongOverload) break;
+      if (Core::Now() - (deadline - core_.options.timeout) > kLongOverload) break;
       co_return Status{};
     case ErrorCode::kChecksumMismatch:  // the data was damaged in transit, so just resend it
       co_return Status{};
@@ -95,19 +122,19 @@ Task<Status> Writer::Recover(StatePtr state, ChunkWriterPtr writer, LocationPtr 
     if (!core_.space.IsComing()) GiveUpAwaited(state, *writer, error);
     co_return Status{};
   }
-  if (IsRetryable(code) && code != ErrorCode::kTimeout) co_return Status{};
   co_return Fail(again.error());
 }
 
 // Reports a failed write to the metaserver, which then recovers the chunk. A dead server can leave a thousand chunks to
 // recover, so reports that no caller waits for are limited to kQuietReports at a time. Then urgent ones don't queue
-// behind them, for a request slot or at the servers' disks.
+// behind them, for a request slot or at the servers' disks. Overdue writes always wait their turn, since they may be
+// reported for ever.
 Task<Result<LocationPtr>> Writer::ReportInTurn(StatePtr state, ChunkWriterPtr writer, LocationPtr location,
                                                ErrorCode reason) {
   const uint64_t epoch = state->lease.epoch();
   const SteadyTime latest = Core::Now() + kLongestTurn;
   auto is_quiet = [&] { return state->awaited == 0 && !writer->HasAwaited(); };
-  while (is_quiet() && quiet_reports_ >= kQuietReports && Core::Now() < latest && !core_.stopping)
+  while (is_quiet() && quiet_reports_ >= kQuietReports && (writer->overdue || Core::Now() < latest) && !core_.stopping)
     co_await turns_.Wait();
   if (core_.stopping || state->lease.epoch() != epoch)
     co_return Fail(ErrorCode::kNotReady, "the chunk's location was forgotten with the lease");
@@ -130,12 +157,12 @@ void Writer::Tear(InodeState& state, const ChunkWriter& writer, const WriteOp& o
   if (LocationPtr location = state.locations.Find(writer.index)) state.locations.DropGrant(writer.index, *location);
 }
 
-// Fails the chunk's queued writes that a caller is waiting for with `error`. Buffered writes, whose callers have
-// already returned, stay queued.
-void Writer::GiveUpAwaited(const StatePtr& state, ChunkWriter& writer, const Error& error) {
+// Fails the chunk's writes that a caller has been waiting for since `queued_until` or longer. Buffered writes, whose
+// callers have already returned, stay queued.
+void Writer::GiveUpAwaited(const StatePtr& state, ChunkWriter& writer, const Error& error, SteadyTime queued_until) {
   size_t bytes = 0;
   std::erase_if(writer.queue, [&](const WriteOpPtr& op) {
-    if (!op->awaited || op->done) return false;
+    if (!op->awaited || op->done || op->queued > queued_until) return false;
     Tear(*state, writer, *op, error.code);
     op->failure = error;
     op->log.Clear();
@@ -195,6 +222,7 @@ std::vector<WriteOpPtr> Writer::PartsOf(const WriteOp& op) {
       part->tried = op.tried;
       part->corrupt_at = op.corrupt_at;
       part->corrupt_versions = op.corrupt_versions;
+      part->queued = op.queued;
       part->deadline = op.deadline;
       parts.push_back(std::move(part));
       at += size;

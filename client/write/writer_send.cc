@@ -89,7 +89,7 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
     if (writer->failures.IsPending()) {
       Status recovered = co_await Recover(state, writer, location, writer->failures.error());
       writer->failures.Recovered();
-      if (!recovered) GiveUp(state, *writer, recovered.error());
+      if (!recovered) Failed(state, *writer, recovered.error());
       continue;
     }
     if (MaySendToSpare(*state, *writer)) {
@@ -102,9 +102,9 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
     // or create of the file. Only then does it allow writes regardless of the file's mode, and its answer to a create
     // may already include the grant for the first chunk.
     if (state->opens.HasReports() && (!location || location->lease == 0)) {
-      const SteadyTime deadline = StartClock(*writer->queue.front());
-      Status reported = co_await core_.OpensReported(state, deadline);
-      if (!reported) GiveUp(state, *writer, reported.error());
+      StartClock(*writer->queue.front());
+      const Status reported = co_await core_.OpensReported(state, core_.Deadline());
+      if (!reported) co_await PauseAfter(state, writer, reported.error());
       continue;
     }
     const bool granted = location && location->chunk && location->lease != 0 && !location->replicas.empty();
@@ -139,23 +139,24 @@ Task<void> Writer::Run(StatePtr state, ChunkWriterPtr writer) {
   }
   --sending_;
   writer->running = false;
+  writer->overdue.reset();
   Rest(state);
 }
 
 Task<void> Writer::AskForGrant(StatePtr state, ChunkWriterPtr writer) {
+  StartClock(*writer->queue.front());
   if (writer->unfenced) {
     const Status fenced = co_await locator_.Fence(state, writer);
-    if (fenced || writer->queue.empty()) co_return;
-    const bool again = IsSentAgain(fenced.error().code) && Core::Now() < StartClock(*writer->queue.front());
-    if (again) co_await core_.loop.Sleep(writer->failures.NextPause());
-    else GiveUp(state, *writer, fenced.error());
+    if (!fenced) co_await PauseAfter(state, writer, fenced.error());
     co_return;
   }
   // An abandoned write may have left bytes beyond the end of the file in this chunk. Report that with a commit first,
   // so that the metaserver clears those bytes when it grants the write.
-  if (state->uncommitted.IsTorn(writer->index)) co_await Commit(state);
+  if (state->uncommitted.IsTorn(writer->index)) {
+    const Status told = co_await Commit(state);
+    if (!told) co_return co_await PauseAfter(state, writer, told.error());
+  }
   if (writer->queue.empty()) co_return;
-  const SteadyTime deadline = StartClock(*writer->queue.front());
   const bool of_record = writer->queue.front()->of_record;
   const uint64_t expected = state->lease.expected_change();
   Result<LocationPtr> granted = co_await locator_.Grant(state, writer->index);
@@ -164,20 +165,21 @@ Task<void> Writer::AskForGrant(StatePtr state, ChunkWriterPtr writer) {
   if (code == ErrorCode::kStale && !of_record) {
     // The metaserver refused the write because the file has changed, but the change may be this client's own size
     // commit. Wait for that commit, and retry if it has updated the change counter that this client expects.
-    while (state->uncommitted.IsUnderWay()) co_await state->progress.Wait();
+    const Status ended = co_await AwaitCommit(state);
+    if (!ended) co_return co_await PauseAfter(state, writer, ended.error());
     if (state->lease.expected_change() != expected) co_return;
   }
-  if (FreeSpace::Refuses(code) && !core_.space.IsComing()) GiveUpAwaited(state, *writer, granted.error());
-  if (writer->queue.empty()) co_return;
-  // If space is short, retry a limited number of times, since some may be freed meanwhile.
-  const bool full = FreeSpace::Refuses(code) && writer->failures.AddFull() < kNoSpaceRounds;
-  const bool again = full || IsRetryable(code) || code == ErrorCode::kSessionEnded;
-  if (again && Core::Now() < deadline) {
-    co_await core_.loop.Sleep(writer->failures.NextPause());
-    co_return;
+  if (FreeSpace::Refuses(code)) {
+    if (!core_.space.IsComing()) GiveUpAwaited(state, *writer, granted.error());
+    if (writer->queue.empty()) co_return;
+    // Retry a limited number of times, since some space may be freed meanwhile.
+    if (writer->failures.AddFull() < kNoSpaceRounds) {
+      co_await core_.loop.Sleep(writer->failures.NextPause());
+      co_return;
+    }
+    writer->failures.ForgetFull();
   }
-  writer->failures.ForgetFull();
-  GiveUp(state, *writer, granted.error());
+  co_await PauseAfter(state, writer, granted.error());
 }
 
 // Returns whether the next write may be sent before the metaserver has answered the file's CREATE. It then goes to
@@ -350,6 +352,7 @@ void Writer::Applied(const StatePtr& state, ChunkWriter& writer, const WriteOpPt
                      const pb::WriteChunkResponse& answer) {
   op->done = true;
   writer.failures.Succeeded();
+  writer.overdue.reset();
   if (!writer.disks.Apply(*op, location->version, answer.number(), core_.unstable,
                           {core_.journal, state->inode, writer.index}))
     ++state->raises;

@@ -511,7 +511,8 @@ Task<void> MountProcess::WriteOut(Descriptor asking) {
   // lost.
   if (!synced) {
     LogWarning("writing out: {}", ToString(synced.error()));
-    co_await engine_->FlushAll();
+    // The other mounts keep this process running, so overdue writes are not lost, and get no note.
+    if (const Status flushed = co_await engine_->FlushAll(); !flushed) co_return TellLoss(answered.get(), flushed.error());
   }
   const uint64_t early_losses = metrics_.counter("shoal_client_early_losses_total", "").value();
   if (std::exchange(told_early_losses_, early_losses) == early_losses && losses.value() == before) {

@@ -64,8 +64,9 @@ Op FlushAll(MountFs& fs, Call call) {
   const auto stuck = fs.loop().RunAfter(2s, [&call, &fs, before = fs.engine().dirty_bytes()] {
     if (before > 0 && fs.engine().dirty_bytes() == before) call.Error(ETIMEDOUT);
   });
-  co_await fs.engine().FlushAll();
-  call.Ioctl(nullptr, 0);
+  const Status flushed = co_await fs.engine().FlushAll();
+  if (flushed) call.Ioctl(nullptr, 0);
+  else call.Fail(flushed.error());
 }
 
 Op LendKey(MountFs& fs, Call call, int directory) {

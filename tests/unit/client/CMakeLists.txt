@@ -5,7 +5,7 @@ shoal_test(client_loss_test SOURCES loss_test.cc LIBS shoal_client)
 shoal_test(client_leases_test SOURCES ending_leases_test.cc leases_test.cc snapshot_numbers_test.cc LIBS shoal_client)
 shoal_test(client_unstable_writes_test SOURCES unstable_writes_test.cc LIBS shoal_client)
 shoal_test(client_unsynced_test SOURCES unsynced_test.cc cluster_clock_test.cc session_parts_test.cc slow_waits_test.cc LIBS shoal_client)
-shoal_test(client_engine_test SOURCES engine_test.cc session_test.cc LIBS shoal_client)
+shoal_test(client_engine_test SOURCES engine_test.cc outage_test.cc session_test.cc LIBS shoal_client)
 shoal_test(client_rounds_test SOURCES rounds_test.cc LIBS shoal_client)
 shoal_test(client_lost_lease_test SOURCES lost_lease_test.cc LIBS shoal_client)
 shoal_test(client_own_changes_test SOURCES dead_writers_test.cc own_changes_test.cc

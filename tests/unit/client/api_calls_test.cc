@@ -192,25 +192,27 @@ TEST_F(ApiCalls, FilesThatAreClosedWithoutWaitingAreWrittenHoweverItEnds) {
   }
 }
 
-TEST_F(ApiCalls, SyncAllAndTheEndWaitForAFileThatWasClosedWithoutWaitingAndReportItsLoss) {
+TEST_F(ApiCalls, SyncAllAndTheEndWaitForAFileThatWasClosedWithoutWaitingUntilTheTimeout) {
   test::Relay relay(cluster_->meta_address().port);
   const auto first = Connect({.meta = {relay.address().ToString()}, .timeout = std::chrono::seconds(2)});
   first->SetFlushOnClose(false);
   const auto syncs = first->Share({}), ends = first->Share({});
-  auto one = (*syncs)->Open("/lost-before-sync", OpenOptions::Write());
-  auto other = (*ends)->Open("/lost-before-end", OpenOptions::Write());
+  auto one = (*syncs)->Open("/late-before-sync", OpenOptions::Write());
+  auto other = (*ends)->Open("/late-before-end", OpenOptions::Write());
   for (auto* file : {&one, &other}) ASSERT_TRUE(*file && (*file)->Pwrite("written", 0) && (*file)->Flush());
   // Keep the client from learning that the chunkservers stop. Otherwise it would stop buffering writes, and Pwrite
   // itself would fail.
   relay.LoseAnswers();
   for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StopChunk(i);
-  EXPECT_TRUE(one->Pwrite("lost", 7) && other->Pwrite("lost", 7) && one->Close() && other->Close());
+  EXPECT_TRUE(one->Pwrite("late", 7) && other->Pwrite("late", 7) && one->Close() && other->Close());
   relay.Heal();
   EXPECT_FALSE((*syncs)->SyncAll());
   EXPECT_FALSE((*ends)->Disconnect());
-  EXPECT_TRUE((*syncs)->Disconnect()) << "SyncAll has waited for the file, and has reported it";
   for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->StartChunk(i);
   for (size_t i = 0; i < cluster_->chunkservers(); ++i) cluster_->WaitServing(i);
+  EXPECT_TRUE(test::Eventually([&] { return (*syncs)->SyncAll().has_value(); }));
+  const auto reader = Connect();
+  for (const char* path : {"/late-before-sync", "/late-before-end"}) EXPECT_EQ(reader->Stat(path)->size, 11u) << path;
 }
 
 TEST_F(ApiCalls, AnEmptyTargetIsTheFirstErrorOfASymlink) {

@@ -261,7 +261,7 @@ TEST_F(ClientAppends, WhatIsLeftOfOneIsToldUntilItIsHeard) {
   EXPECT_FALSE(Append(100));
   c.chunk[0]->SetHook(pb::WRITE_CHUNK, nullptr);
   EXPECT_TRUE(test::Eventually([&] { return told > 1; }));
-  EXPECT_FALSE(c.Run(c.engine->Fsync(*file, false))) << "the first one's error";
+  EXPECT_TRUE(c.Run(c.engine->Fsync(*file, false))) << "the append itself has reported its failure";
   EXPECT_EQ(Append(10), 1000u);
   c.meta.SetHook(pb::COMMIT_WRITE, nullptr);
 }

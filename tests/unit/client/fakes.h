@@ -213,6 +213,17 @@ class FakeMeta : public FakeServer {
       names.erase(m.name());
       r.Answer(response);
     });
+    Serve<pb::UnlinkRequest>(pb::UNLINK, [this](Request r, pb::UnlinkRequest m) {
+      const auto name = names.extract(m.name());
+      if (!name) return r.AnswerError({ErrorCode::kNotFound, m.name()});
+      pb::Attr& attr = attrs[name.mapped()];
+      attr.set_nlink(0);
+      attr.set_change(attr.change() + 1);
+      pb::UnlinkResponse response;
+      response.set_inode(attr.inode());
+      *response.mutable_attr() = attr;
+      r.Answer(response);
+    });
     Serve<pb::OpenRequest>(pb::OPEN, [this](Request r, pb::OpenRequest m) {
       pb::OpenResponse response;
       response.set_spacious(spacious);
