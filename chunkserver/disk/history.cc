@@ -38,6 +38,8 @@ bool History::Open(const DirectoryIdentity& identity) {
     mark_ = header_.mark;
     started_ns_ = header_.started_ns;
     witnessed_ = ReadSealed<WitnessedMarks>(**file, WitnessedMarks::kOffset).value_or(WitnessedMarks());
+    crash_ =
+        was_killed() ? LastCrash{before_->seen_ns} : ReadSealed<LastCrash>(**file, LastCrash::kOffset).value_or({});
     // Ignore read errors: entries that were not read fail their checksum.
     (void)(*file)->Read(LastWrite::kOffset,
                         {reinterpret_cast<uint8_t*>(last_writes_.data()), last_writes_.size() * sizeof(LastWrite)});
@@ -164,6 +166,9 @@ Status History::Write(HistoryHeader header, bool exact) {
     TRY(OpenFile());
   }
   stored_ = false;
+  if (LastCrash crash = crash_; crash.seen_ns != 0) {
+    TRY(WriteSealed(*file(), LastCrash::kOffset, crash));
+  }
   TRY(WriteSealed(*file(), 0, header));
   header_ = header;
   TRY(file()->SyncData());

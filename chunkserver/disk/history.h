@@ -49,6 +49,8 @@ class History {
   Status End();
   bool was_clean() const { return before_ && before_->clean; }
   bool was_killed() const { return before_ && !before_->clean; }
+  // Returns a time at most 30 s before the last crash, even if the server has stopped cleanly since. 0: none is known.
+  int64_t crashed_ns() const { return crash_.seen_ns; }
   int64_t started_before_ns() const { return before_ ? before_->started_ns : 0; }
   // Returns a time at which the previous process still used the directory, at most 30 s before its end, or 0.
   int64_t seen_before_ns() const { return before_ ? before_->seen_ns : 0; }
@@ -127,8 +129,9 @@ class History {
   Files& files_;
   const std::string directory_;
   Suspects suspects_;
-  // These three fields are set during startup. before_ is the header that the previous process left in DIR/history.
+  // These four fields are set during startup. before_ is the header that the previous process left in DIR/history.
   std::optional<HistoryHeader> before_;
+  LastCrash crash_;
   bool judge_times_ = false;
   std::optional<bool> as_at_stop_;
   std::atomic<int64_t> snapshot_ns_{0};

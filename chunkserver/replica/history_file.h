@@ -44,6 +44,14 @@ struct HistoryHeader {
 };
 static_assert(sizeof(HistoryHeader) == 512);
 
+// When the directory's server last crashed. The header tells that only until the next start. It has a sector of its
+// own.
+struct LastCrash {
+  static constexpr uint64_t kOffset = 512;
+  int64_t seen_ns = 0;  // HistoryHeader::seen_ns of the process that crashed
+  uint64_t checksum = 0;
+};
+
 // Copies of the write progress counters (marks) of other servers' data directories. A metaserver that was restored from
 // a backup has only old values, and can get newer ones from these copies.
 struct WitnessedMarks {
@@ -81,7 +89,7 @@ std::span<uint8_t> RawBytes(T& value) {
   return {reinterpret_cast<uint8_t*>(&value), sizeof value};
 }
 
-// Sets the checksum of `value`, a HistoryHeader or WitnessedMarks, and writes it at `offset`. Does not sync.
+// Sets the checksum of `value`, one of the structs above, and writes it at `offset`. Does not sync.
 template <typename T>
 Status WriteSealed(DiskFile& file, uint64_t offset, T& value) {
   value.checksum = Checksum(&value, offsetof(T, checksum));

@@ -195,9 +195,9 @@ Task<Status> Control::Register(std::shared_ptr<Connection> connection) {
   request.set_version(self_.version);
   request.set_start_id(self_.start_id);
   for (const auto& disk : node_.store->disks()) {
-    if (disk->failed() || !disk->history().was_killed()) continue;
-    request.set_crashed(true);
-    request.set_crashed_ns(std::max<int64_t>(request.crashed_ns(), disk->history().seen_before_ns()));
+    if (disk->failed()) continue;
+    if (disk->history().was_killed()) request.set_crashed(true);
+    request.set_crashed_ns(std::max<int64_t>(request.crashed_ns(), disk->history().crashed_ns()));
   }
   uint32_t incarnation = std::max(self_.incarnation, node_.control.incarnation.load());
   request.set_incarnation(incarnation);

@@ -129,6 +129,17 @@ def test_new_files_that_perish_on_the_only_server_need_no_operator() -> None:
     _lose_new_files(1)
 
 
+def test_a_new_file_that_perishes_needs_no_operator_after_a_second_start() -> None:
+    stage, fs = _stage_with_writer()
+    stage.kept_open.append(_put(fs, FILE, b"new\n" * 50_000))
+    with stage.held_down(*stage.metaservers):
+        _cut_power(stage, *stage.servers)
+        time.sleep(2)
+        stage.restart(*stage.chunkservers)
+    await_that("all is well", stage.is_well)
+    stage.must("fsck")
+
+
 def test_the_writer_of_a_perished_file_hears_of_it_at_once() -> None:
     stage, fs = _stage_with_writer()
     file = _put(fs, FILE, b"new\n" * 50_000)
