@@ -324,7 +324,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
   if (verdict.outcome == CopyVerdict::Outcome::kPlaceAnew) {
     // No replica has any data, so record that writes may be lost. That makes clients read back their unsynced writes,
     // so skip it if the only writer has crashed without any acknowledged write.
-    if (!request->interrupted || plan->record.writers_size() > 1) NoteDoubt(request->chunk);
+    if (!request->interrupted || plan->record.writers_size() > 1) NoteDoubt(request->chunk, plan->record);
     if (plan->record.written()) plan->nonzero_end = 0;
     co_return Status();  // the commit chooses the new replicas
   }
@@ -343,7 +343,7 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
   }
   if (source->frozen.version() <= VersionFloor(life_)) plan->restored_version = source->frozen.version();
   ChooseTrust(request->chunk, *source, away, plan);
-  if (plan->doubtful) NoteDoubt(request->chunk);
+  if (plan->doubtful) NoteDoubt(request->chunk, plan->record);
   plan->from_suspect = IsSuspect(source->holds);
   // What an old copy lacks may come back with a better one, and restored metadata does not know the later writes. In
   // both cases the file keeps its size.
@@ -363,7 +363,9 @@ Task<Status> Recovery::RaiseAll(Plan* plan, const RecoveryRequest* request) {
 // Records that the chunk may have lost unsynced writes, under a transaction number above any that its writers have
 // seen. Call before the first replica gets the new version. From then on that replica looks complete, both to a
 // client's sync and to the next attempt.
-void Recovery::NoteDoubt(ChunkId chunk) { damage_.AddDoubt(chunk, TxnId(commit_.submitted().value + 1)); }
+void Recovery::NoteDoubt(ChunkId chunk, const pb::ChunkRecord& record) {
+  damage_.AddDoubt({TxnId(commit_.submitted().value + 1), chunk, InodeId(record.inode())});
+}
 
 // Handles the replicas that failed to get the new version: either excludes them, or returns kNotReady so that the
 // recovery is retried.

@@ -171,7 +171,7 @@ class Recovery : ChunkContext {
   void NoteEnd(ChunkId chunk, bool failed);
   void Hurry(Run& run);
   Task<Status> RaiseAll(Plan* plan, const RecoveryRequest* request);
-  void NoteDoubt(ChunkId chunk);
+  void NoteDoubt(ChunkId chunk, const pb::ChunkRecord& record);
   Status JudgeUnraised(const RecoveryRequest& request, const Member& source, Plan* plan) const;
   Task<Result<Member*>> RaiseSource(Plan* plan, const RecoveryRequest* request, Member* source);
   void AskForRescue(ChunkId chunk, const Member& source);

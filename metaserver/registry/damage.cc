@@ -19,16 +19,23 @@ void KnownDamage::AddLost(ChunkId chunk, std::set<uint32_t> blocks) {
 
 constexpr size_t kMaxDoubts = 4096;
 
-void KnownDamage::AddDoubt(ChunkId chunk, TxnId txn) {
-  doubt_txn = txn;
-  if (doubts.size() == kMaxDoubts) doubts.pop_front();
-  doubts.emplace_back(txn, chunk);
+void KnownDamage::AddDoubt(const Doubt& doubt) {
+  doubt_txn = doubt.txn;
+  if (doubts.size() == kMaxDoubts) {
+    doubts_begin = doubts.front().txn;
+    doubts.pop_front();
+  }
+  doubts.push_back(doubt);
+}
+
+TxnId KnownDamage::LastDoubtOf(InodeId inode) const {
+  const auto last = std::ranges::find(doubts.rbegin(), doubts.rend(), inode, &Doubt::inode);
+  return last == doubts.rend() ? doubts_begin : last->txn;
 }
 
 bool KnownDamage::IsDoubtedSince(ChunkId chunk, TxnId txn) const {
-  if (doubt_txn <= txn) return false;
-  if (doubts.empty() || (doubts.size() == kMaxDoubts && doubts.front().first > txn)) return true;
-  return std::ranges::any_of(doubts, [&](const auto& doubt) { return doubt.first > txn && doubt.second == chunk; });
+  const auto is_meant = [&](const Doubt& doubt) { return doubt.txn > txn && doubt.chunk == chunk; };
+  return doubts_begin > txn || (doubt_txn > txn && std::ranges::any_of(doubts, is_meant));
 }
 
 }  // namespace shoal::meta

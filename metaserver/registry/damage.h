@@ -50,12 +50,20 @@ struct KnownDamage {
   uint64_t reports = 0;  // number of reports of bad replicas and parts so far
   // True until the losses and pending repairs in the stored records have all been read into memory.
   bool loading = false;
-  // The latest recoveries that may have lost unsynced writes, oldest first.
-  std::deque<std::pair<TxnId, ChunkId>> doubts;
+  // The latest recoveries that may have lost unsynced writes, oldest first. The list is complete after `doubts_begin`.
+  struct Doubt {
+    TxnId txn;
+    ChunkId chunk;
+    InodeId inode;  // only this file can have unsynced writes in the chunk, as a shared chunk is never written
+  };
+  std::deque<Doubt> doubts;
+  TxnId doubts_begin = doubt_txn;
   // Replicas whose chunks no longer have lost blocks, queued for BadReplicas to process.
   std::vector<InstanceId> healed;
 
-  void AddDoubt(ChunkId chunk, TxnId txn);
+  void AddDoubt(const Doubt& doubt);
+  // Returns the transaction of the last recovery that may have lost unsynced writes to the file.
+  TxnId LastDoubtOf(InodeId inode) const;
   // Returns whether a recovery after transaction `txn` may have lost unsynced writes to the chunk. Also returns true if
   // the list of such recoveries no longer reaches back to `txn`.
   bool IsDoubtedSince(ChunkId chunk, TxnId txn) const;

@@ -88,13 +88,13 @@ Task<Result<TxnId>> DataOps::Fsync(CallInfo, const pb::FsyncRequest& request, pb
     return CheckUnsynced(view, request, &response);
   };
   CO_TRY_ASSIGN(const TxnId checked, co_await driver_.Execute(op));
-  response.set_doubt_txn(damage_.doubt_txn.value);
+  response.set_doubt_txn(damage_.LastDoubtOf(id).value);
   if (response.remaining_size() > 0) co_return checked;
   // Make all transactions so far durable. They include every change to the file that the caller can have seen.
   FAULT_POINT("fsync:unmarked");
   TxnId seen = commit_.submitted();
   CO_TRY(co_await commit_.Wait(seen, CommitLevel::kDurable));
-  response.set_doubt_txn(damage_.doubt_txn.value);
+  response.set_doubt_txn(damage_.LastDoubtOf(id).value);
   FAULT_POINT("fsync:durable");
   co_return seen;
 }

@@ -295,6 +295,26 @@ TEST_F(RecoveryTest, WhereAllReplicasAreInDoubtThatIsTold) {
   EXPECT_GT(doubt(), start);
 }
 
+// A client that checks its writes without need can take another client's overwrite for a loss.
+TEST_F(RecoveryTest, AnFsyncIsToldOnlyOfDoubtsOfItsOwnFile) {
+  auto doubt = [&](uint64_t file) {
+    pb::FsyncRequest request;
+    *request.mutable_caller() = client->caller(true);
+    request.set_inode(file);
+    auto synced = client->Call<pb::FsyncResponse>(pb::FSYNC, request);
+    EXPECT_TRUE(synced) << ToString(synced.error());
+    return synced ? synced->doubt_txn() : 0;
+  };
+  const uint64_t other = client->Create("other"), start = doubt(other);
+  EXPECT_GT(start, 0u);
+  cluster.loop.Sync([&] {
+    for (int i : {0, 1, 2}) replica(i).in_doubt = true;
+  });
+  ASSERT_TRUE(client->Report(inode, extent, 0));
+  EXPECT_GT(doubt(inode), start);
+  EXPECT_EQ(doubt(other), start);
+}
+
 // Once the first replica was raised, it is in doubt no more: the next attempt must not take it for one that lacks
 // nothing.
 TEST_F(RecoveryTest, WhatAFirstAttemptHasDoubtedIsTold) {
