@@ -65,6 +65,15 @@ bool Reconciler::AreInventoriesAdvancing() const {
          });
 }
 
+// Returns whether the absent chunkservers can't have the only copies of an acknowledged write. A server with a failed
+// disk counts as absent, since its inventory lacks that disk's replicas.
+bool Reconciler::AreFewAbsent() const {
+  const auto absent = std::ranges::count_if(servers_.registry().all(), [this](const auto& one) {
+    return !told_.contains(one.first) || one.second.HasFailedDisk();
+  });
+  return std::cmp_less(absent, servers_.MinCopies(UINT32_MAX));
+}
+
 void Reconciler::CheckHold() {
   if (!Holding() || ending_) return;
   bool any = false;
@@ -72,7 +81,7 @@ void Reconciler::CheckHold() {
   std::vector<std::string> waiting = WaitingFor();
   bool over = std::chrono::steady_clock::now() - started_ >= options_.rereplication_grace;
   bool all = waiting.empty() && (any || servers_.registry().all().empty());
-  if (!all && (!over || AreInventoriesAdvancing())) return;
+  if (!all && (!over || !AreFewAbsent() || AreInventoriesAdvancing())) return;
   if (!waiting.empty()) {
     LogWarning("after the restore: no longer waiting for {}; newer data on them is adopted when they return",
                fmt::join(waiting, ", "));

@@ -18,8 +18,9 @@ class Recovery;
 // A restored state is older than what is on the disks. If one server served by its records while another has not yet
 // told that it has a newer version, readers would see both. So no server gets its lease before each that the state
 // knows, and each that has registered since, has had its inventory compared to the end (Inventory adopts newer versions
-// while it does), or has been away for the grace. Then this is recorded, all are released, and their inventories are
-// compared once more, with the records as they are then. Namespace thread; owner: ChunkService.
+// while it does), or has been away for the grace while the others have every write. Then this is recorded, all are
+// released, and their inventories are compared once more, with the records as they are then. Namespace thread; owner:
+// ChunkService.
 class Reconciler : ChunkContext {
  public:
   Reconciler(const ChunkContext& context, bool& reconciled, Recovery& recovery, DropSender& drops)
@@ -42,6 +43,7 @@ class Reconciler : ChunkContext {
 
  private:
   bool AreInventoriesAdvancing() const;
+  bool AreFewAbsent() const;
   void CheckHold();
   Task<void> End();
   Task<void> Recover(ChunkId chunk);

@@ -16,7 +16,7 @@ constexpr HealthCode kCodes[] = {
      "stop the metaserver, then run: shoal meta repair BACKUP --dir DIR"},
     {"CHUNKS_LOST", pb::ERROR,
      "Some chunks have no good copy left, or too few parts. Reading those ranges of files fails with \"Input/output error\", unless a failed disk can still be read.",
-     "bring back every disk and server that had a copy or a part, and restart a chunkserver whose files were missing; list the files with 'shoal fsck', and put other copies in their place; if their disks came from older images, and you give up the newer bytes: shoal scrub --accept-old"},
+     "bring back every disk and server that had a copy or a part, and restart a chunkserver whose files were missing; list the files with 'shoal fsck', and put other copies in their place; if only older copies are left, and you give up the newer bytes: shoal scrub --accept-old"},
     {"CHUNKS_UNAVAILABLE", pb::ERROR,
      "The only good copies of some chunks, or too many of their parts, are on servers that are down or on failed disks. They are available again when those return.",
      "start the chunkservers that are down, and bring back failed disks; to list them: shoal servers"},

@@ -161,6 +161,7 @@ class Backups(unittest.TestCase):
             site.await_replacements([], 3)
             site.stop(*first)
             site.restore("1")
+            site.run("remove", first[0], "--force")
             site.await_content()
 
     def test_a_snapshot_does_not_spoil_them(self) -> None:

@@ -48,15 +48,15 @@ def _miss_a_write(stage: Stage) -> tuple[list[str], dict[str, bytes]]:
 
 
 def _return_late(stage: Stage) -> None:
-    current, old = _miss_a_write(stage)
+    current, _ = _miss_a_write(stage)
     with stage.stopped(*current):
         _restore(stage)
-        time.sleep(30)
-        _expect_old_bytes(stage, old)
+        time.sleep(90)
+        assert "RESTORING" in stage.shoal("health").stdout, "the old copies must not be served"
     _expect_newer_bytes_adopted(stage)
 
 
-def test_newer_copies_that_return_after_their_replacement_are_adopted() -> None:
+def test_newer_copies_that_return_after_the_grace_are_adopted() -> None:
     _return_late(Stage(5))
 
 

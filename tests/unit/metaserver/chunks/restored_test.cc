@@ -70,6 +70,13 @@ class RestoredTest : public ::testing::Test {
     for (auto& s : cluster.servers) s->Connect();
     for (auto& s : cluster.servers) s->SendInventory();
   }
+  void TellAllBut(const FakeServer& absent) {
+    for (auto& s : cluster.servers) {
+      if (s.get() == &absent) continue;
+      s->Connect();
+      s->SendInventory();
+    }
+  }
   bool AllServe() {
     return cluster.Eventually([&] { return cluster.core->parts().file_system.life.reconciled; }) && LeasesCome();
   }
@@ -127,6 +134,7 @@ TEST_F(RestoredTest, NoServerServesBeforeAllHaveTold) {
 TEST_F(RestoredTest, AServerThatIsBeingComparedIsWaitedForBeyondTheGrace) {
   Restore();
   FakeServer& slow = Holder(0);
+  TellAllBut(slow);
   slow.Connect();
   cluster.loop.Sync([&] { slow.fail[pb::COMPARE_REPLICAS].assign(1000, ErrorCode::kOverloaded); });
   slow.SayReady();
@@ -141,8 +149,8 @@ TEST_F(RestoredTest, AServerThatIsBeingComparedIsWaitedForBeyondTheGrace) {
 TEST_F(RestoredTest, AServerWhoseComparisonStandsStillIsGivenUpWhileOthersAreComparedAgain) {
   Restore();
   FakeServer &stuck = Holder(0), &busy = Holder(1);
+  TellAllBut(stuck);
   stuck.Connect();
-  busy.Connect();
   cluster.loop.Sync([&] { stuck.ignore.insert(pb::COMPARE_REPLICAS); });
   stuck.SayReady();
   cluster.loop.Sync([&] {
@@ -167,6 +175,19 @@ TEST_F(RestoredTest, AServerThatStaysAwayIsWaitedForNoLongerThanTheGrace) {
   for (auto& s : cluster.servers) s->Die();
   cluster.RestartMeta();
   EXPECT_TRUE(cluster.core->parts().file_system.life.reconciled);
+}
+
+TEST_F(RestoredTest, ServersThatMayHaveAllCopiesOfAWriteAreWaitedForBeyondTheGrace) {
+  cluster.options.rereplication_grace = 0s;
+  Restore();
+  for (size_t i = 0; i < 2; ++i) cluster.servers[i]->Connect();
+  for (size_t i = 0; i < 2; ++i) cluster.servers[i]->SendInventory();
+  const SteadyTime some_ticks_later = Now() + 400ms;
+  ASSERT_TRUE(cluster.Eventually([&] { return Now() > some_ticks_later; }));
+  cluster.loop.Sync([&] { EXPECT_FALSE(cluster.core->parts().file_system.life.reconciled); });
+  cluster.servers[2]->Connect();
+  cluster.servers[2]->SendInventory();
+  EXPECT_TRUE(cluster.Eventually([&] { return cluster.core->parts().file_system.life.reconciled; }));
 }
 
 TEST_F(RestoredTest, TheNewestVersionIsTakenInAndOlderOnesAreLeftOut) {
