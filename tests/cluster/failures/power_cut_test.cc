@@ -117,13 +117,18 @@ class ModelFile {
   }
   bool ToldOfLoss() const { return may_lose_ && errno == EIO; }
 
+  // After a cut, the metaserver may take an unsynced end off the file while it is being read.
+  bool HasSize(int fd, size_t size) const {
+    struct stat st {};
+    return may_lose_ && fstat(fd, &st) == 0 && std::cmp_equal(st.st_size, base_ + size);
+  }
   std::string ReadAll(int fd, size_t size, std::string* into) const {
     constexpr size_t kPiece = 1 << 20;
     std::unique_ptr<char, decltype(&free)> buffer(static_cast<char*>(aligned_alloc(4096, kPiece)), &free);
     while (into->size() < size) {
       ssize_t n = pread(fd, buffer.get(), kPiece, static_cast<off_t>(base_ + into->size()));
       if (n < 0) return What("read");
-      if (n == 0) return path_ + " ends early";
+      if (n == 0) return HasSize(fd, into->size()) ? "" : path_ + " ends early";
       into->append(buffer.get(), static_cast<size_t>(n));
     }
     return {};

@@ -66,9 +66,9 @@ def _settle(checker: Checker) -> bool:
             verdict.expect(not warnings.keys() & NEED_A_RESTART, "needless act", str(warnings))
         only_losses = warnings.keys() & SIGNS_OF_LOSS and warnings.keys() <= SIGNS_OF_LOSS | {"CHUNKS_SHORT"}
         if warnings == before and world.now() > begin + PATIENCE:
-            # After a disk was replaced by an old image, a chunk may have only replicas of a lower version. Shoal can't
-            # know whether those lack writes, so the operator must accept them before the loss counts as final.
-            if only_losses and (checker.accepted_old or "old-image" not in struck):
+            # After a disk has died or was replaced by an old image, a chunk may have only replicas of a lower version.
+            # Shoal can't know whether those lack writes, so the operator must accept them before the loss is final.
+            if only_losses and (checker.accepted_old or not struck & {"old-image", "dead-disk"}):
                 return False
             if only_losses or "OLD_COPY_WAITS" in warnings:
                 # All disks are back or replaced, so no better copy can turn up: accept the old ones.
