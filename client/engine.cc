@@ -48,6 +48,8 @@ void Engine::SetName(std::string name) {
   impl_->core.session.KeepAliveSoon();
 }
 InodeId Engine::root() const { return impl_->root(); }
+InodeId Engine::key_root() const { return impl_->key_root(); }
+uint64_t Engine::losses() const { return impl_->core.write_errors.value() + impl_->core.early_losses.value(); }
 const ClientOptions& Engine::options() const { return impl_->core.options; }
 std::shared_ptr<const ClusterKey> Engine::current_key() const { return impl_->core.context.current_key(); }
 const std::string& Engine::cluster_uuid() const { return impl_->core.session.cluster_uuid(); }

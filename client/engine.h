@@ -123,8 +123,8 @@ struct Inheritance {
 // executed them (some ms). Written bytes are gathered here for up to options.gather_age and are lost with this process
 // until Flush, Fsync, Release or SyncAll has returned; power loss they survive after Fsync or SyncAll. An error of
 // writing out that nobody waited for stays on the inode, and each handle that was open reports it once, by Flush, Fsync
-// or Release. While servers are away, written bytes are kept and retried without limit; a call that waits for them fails
-// after options.timeout.
+// or Release. While servers are away, written bytes are kept and retried without limit; a call that waits for them
+// fails after options.timeout.
 class Engine {
  public:
   // `loop` and `metrics` outlive the engine.
@@ -178,6 +178,7 @@ class Engine {
   void SetName(std::string name);
 
   InodeId root() const;
+  InodeId key_root() const;  // the directory to which the client's key is confined, or the cluster's root
   const ClientOptions& options() const;
   std::shared_ptr<const ClusterKey> current_key() const;  // its file may have been renewed since the start
 
@@ -265,6 +266,11 @@ class Engine {
   Task<Status> Fsync(Handle& handle, bool data_only);
   // `mode` as in fallocate(2): 0, KEEP_SIZE, PUNCH_HOLE|KEEP_SIZE, ZERO_RANGE [|KEEP_SIZE]; others: kNotSupported.
   Task<Status> Fallocate(Handle& handle, int mode, uint64_t offset, uint64_t length);
+  // Whether the cluster has so little free space that a write may find none.
+  bool IsShortOfSpace() const;
+  // Makes sure that later overwrites of the range need no more space, by writing its holes and shared chunks with the
+  // bytes that they have. For a mapping, whose stores can't fail. Errors: kNoSpace, and those of Read and Write.
+  Task<Status> Reserve(Handle& handle, uint64_t offset, size_t length);
   // SEEK_DATA and SEEK_HOLE; kNoDevice (ENXIO) at or beyond the end, or when no data follows.
   Task<Result<uint64_t>> SeekData(Handle& handle, uint64_t offset);
   Task<Result<uint64_t>> SeekHole(Handle& handle, uint64_t offset);
@@ -369,6 +375,7 @@ class Engine {
   // Whether SyncOwn, or FlushAll, may have something to do.
   bool HasUnsynced() const;
   bool HasUnwritten() const;
+  uint64_t losses() const;  // how many writes and other changes have failed after their calls had returned
   Task<Result<pb::ClusterStatusResponse>> ClusterStatus();  // without its lists
   Task<Result<pb::ListServersResponse>> ListServers();      // without their disks
   // By path from the file system's root (not subdir), or, with an empty path, by inode.

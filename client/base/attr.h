@@ -101,6 +101,7 @@ struct WriteHow {
   Asker asker = {};
   // Write only if the file has this size. Fail with kWouldBlock if it has another, or had when it was last known.
   std::optional<uint64_t> if_size = {};
+  std::optional<uint64_t> if_version = {};  // the same for InodeState::data_version
 };
 
 // What SetAttr shall change; what is not set stays. A plain value.

@@ -42,6 +42,9 @@ class LeaseKeeper {
   // Invalidates the kernel's caches of an inode in the background, for when they may be wrong: for example, if an
   // asynchronous operation had another result than predicted.
   void DropCaches(InodeId inode, bool directory);
+  void SpaceIsShort() {
+    if (caches_ && !core_.stopping) core_.tasks.Spawn(caches_->DropMappable());
+  }
 
   // The Acquire functions return once the client has the lease. The caller may rely on it until its next co_await.
   // During a recall, a reader may go on under the recalled lease until the last invalidation of the kernel's pages. If

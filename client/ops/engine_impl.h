@@ -45,6 +45,7 @@ class EngineImpl final : private SessionListener {
   void Proceed();
   void Abandon();
   InodeId root() const { return root_; }
+  InodeId key_root() const { return key_root_; }
   void OnRefused(Engine::Renew renew) { renew_ = std::move(renew); }
 
   LockFence* fence = nullptr;  // null unless the engine serves a mount
@@ -104,7 +105,7 @@ class EngineImpl final : private SessionListener {
   Task<void> ReturnCredit(Request request);
   Task<void> TryUnreached(std::string address);
 
-  InodeId root_ = kRootInode;
+  InodeId root_ = kRootInode, key_root_ = kRootInode;
   uint32_t key_ = 0;   // serial number of the client's access key; 0 if it uses the cluster key
   Status key_allows_;  // an error if the client's access key is read-only
   Engine::Renew renew_;

@@ -1,4 +1,4 @@
-// The methods of Engine for ranges of open files: SEEK_DATA, SEEK_HOLE, listing extents, and fallocate.
+// The methods of Engine for ranges of open files: SEEK_DATA, SEEK_HOLE, listing extents, and taking space.
 #include <linux/falloc.h>
 #include <sys/stat.h>
 
@@ -7,6 +7,7 @@
 #include "client/ops/engine_impl.h"
 #include "client/ops/flag_check.h"
 #include "common/cluster/file_flags.h"
+#include "common/cluster/nonzero_end.h"
 
 namespace shoal::client {
 namespace {
@@ -157,7 +158,35 @@ Task<Status> Allocate(EngineImpl& engine, const Handle& handle, int mode, uint64
   co_return Status{};
 }
 
+// Returns whether overwriting `bytes`, which the file has at `offset`, may need more space. A hole reads as zeros.
+bool MayNeedSpace(const EngineImpl& engine, const InodeState& state, uint64_t offset, std::span<const uint8_t> bytes) {
+  if (bytes.empty()) return false;
+  for (const uint64_t at : {offset, offset + bytes.size() - 1}) {
+    if (engine.admission.MayNeedCopy(state, at / kChunkSize)) return true;
+  }
+  for (size_t at = 0; at < bytes.size() && state.attr.allocated_bytes < state.size(); at += kBlockSize) {
+    if (NonzeroEnd(bytes.subspan(at, std::min<size_t>(kBlockSize, bytes.size() - at))) == 0) return true;
+  }
+  return false;
+}
+
 }  // namespace
+
+bool Engine::IsShortOfSpace() const { return !impl_->core.space.IsPlenty(); }
+
+Task<Status> Engine::Reserve(Handle& handle, uint64_t offset, size_t length) {
+  const InodeState& state = *handle.state();
+  for (;;) {
+    CO_TRY(co_await impl_->leases.Acquire(handle.state(), LeaseMode::kShared));
+    const WriteHow how{.append = false, .if_version = state.data_version()};
+    CO_TRY_ASSIGN(const Payload read, co_await Read(handle, offset, length));
+    const Buffer bytes = Flatten(read);
+    if (!MayNeedSpace(*impl_, state, offset, bytes.bytes())) co_return Status{};
+    const Result<uint64_t> written = co_await Write(handle, offset, bytes, how);
+    if (written) co_return Status{};
+    if (written.error().code != ErrorCode::kWouldBlock) co_return Fail(written.error());
+  }
+}
 
 Task<Result<uint64_t>> Engine::SeekData(Handle& handle, uint64_t offset) {
   Result<uint64_t> found = co_await Seek(*impl_, handle.state_, offset, true);

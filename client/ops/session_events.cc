@@ -25,6 +25,7 @@ void EngineImpl::FillOpen(pb::OpenSessionRequest& request) {
 
 void EngineImpl::HearRights(const pb::ClientRights& rights) {
   if (!key_ && rights.root() && root_ == kRootInode) root_ = InodeId(rights.root());
+  if (!key_ && rights.root()) key_root_ = InodeId(rights.root());
   if (std::exchange(key_, rights.serial()) != rights.serial()) core.servers.Renew();
   const bool allowed = key_allows_.has_value();
   key_allows_ = Status();
@@ -99,7 +100,9 @@ void EngineImpl::HearMode(Request request) {
   if (core.inheriting) return Postpone(&EngineImpl::HearMode, std::move(request));
   pb::ModeNotice notice;
   if (Status parsed = request.Parse(notice); !parsed) return request.AnswerError(parsed.error());
+  const bool was_plenty = core.space.IsPlenty();
   if (notice.has_spacious()) core.space.Hear(notice.spacious());
+  if (was_plenty && !core.space.IsPlenty()) leases.SpaceIsShort();
   core.shares_chunks |= notice.shares_chunks();
   // When erasure coding is first enabled, flush the buffered writes (below). The client thereby gets permission to
   // write their chunks before the metaserver starts to erasure-code those chunks.

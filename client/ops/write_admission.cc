@@ -34,9 +34,6 @@ QuotaCredit::Amount GrowthBy(const Handle& handle, uint64_t offset, size_t bytes
 
 }  // namespace
 
-// Returns whether a write to the file's chunk number `index` may first have to copy the chunk, because it is
-// erasure-coded or shared with a clone or snapshot. The copy needs up to a whole chunk of unreserved space and may
-// fail, so such a write is not acknowledged until it is stored.
 bool WriteAdmission::MayNeedCopy(const InodeState& state, uint64_t index) const {
   const bool may_be_coded = core_.has_codes && state.attr.size >= kMinCodedBytes;
   if (!(core_.shares_chunks || may_be_coded) || index * kChunkSize >= state.attr.size) return false;
@@ -75,6 +72,7 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
   }
   TRY(MayWrite(handle, how.mapped));
   if (how.if_size && *how.if_size != state.size()) return Fail(ErrorCode::kWouldBlock);
+  if (how.if_version && *how.if_version != state.data_version()) return Fail(ErrorCode::kWouldBlock);
   if (state.writes_blocked || !core_.gate.admits()) return std::nullopt;
   if (!leases_.MayGather(state, how.mapped, PlaceOf(handle, offset, how))) return std::nullopt;
   if (FollowsDoubtfulWrites(state, how.mapped)) return std::nullopt;
@@ -85,7 +83,7 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
   if (!held && !writer_.HasRoom(state, data.size())) return std::nullopt;
   const Attr* known = core_.leases.Find(state.inode);
   const bool size_known = !known || known->change <= state.attr.change;
-  if (how.if_size && !size_known) return std::nullopt;
+  if ((how.if_size || how.if_version) && !size_known) return std::nullopt;
   if (Appends(handle, how)) {
     if (!known || !size_known) return std::nullopt;
     offset = state.size();

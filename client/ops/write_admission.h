@@ -38,6 +38,10 @@ class WriteAdmission {
   Task<Result<uint64_t>> Write(Handle& handle, uint64_t offset, Buffer data, WriteHow how);
   // Appends `record` to the file, atomically if it has at most 16 MiB, and returns its offset. See Engine::Append.
   Task<Result<uint64_t>> Append(Handle& handle, Buffer record);
+  // Returns whether a write to the file's chunk number `index` may first have to copy the chunk, because it is
+  // erasure-coded or shared with a clone or snapshot. The copy needs up to a whole chunk of unreserved space and may
+  // fail, so such a write is not acknowledged until it is stored.
+  bool MayNeedCopy(const InodeState& state, uint64_t index) const;
 
  private:
   static constexpr size_t kMaxRecord = 16 << 20;
@@ -57,7 +61,6 @@ class WriteAdmission {
   // free space (FreeSpace), and a connection to the metaserver, without which the client would not learn that space has
   // run low. Also, no snapshot may be in preparation, and the write must not need a copy-on-write of its chunk.
   bool MayGather(const Handle& handle, uint64_t offset, size_t bytes, const WriteHow& how) const;
-  bool MayNeedCopy(const InodeState& state, uint64_t index) const;
   std::optional<Result<uint64_t>> Take(Handle& handle, uint64_t offset, const Buffer& data, const WriteHow& how);
   Result<uint64_t> Add(Handle& handle, uint64_t offset, const Buffer& data, const WriteHow& how, bool size_known);
   Task<Status> WaitForAdmission(StatePtr state, uint64_t offset, size_t bytes, bool mapped, uint64_t place);

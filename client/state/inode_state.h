@@ -124,6 +124,8 @@ struct InodeState {
   }
 
   uint64_t size() const { return std::max(attr.size, uncommitted.end()); }
+  // Returns a number that rises whenever this or another client may have changed the file's bytes.
+  uint64_t data_version() const { return data_epoch + attr.change; }
   // Forgets the chunk locations and unsynced writes. Call it when the file was truncated to size 0.
   void Truncated() {
     locations.Clear();
@@ -144,7 +146,8 @@ struct InodeState {
   }
   // Returns why some pending write or commit is still failing after options.timeout, or null if none is.
   const Error* Overdue() const {
-    const auto late = std::ranges::find_if(writers, [](const auto& entry) { return entry.second->overdue.has_value(); });
+    const auto late =
+        std::ranges::find_if(writers, [](const auto& entry) { return entry.second->overdue.has_value(); });
     if (late != writers.end()) return &*late->second->overdue;
     return overdue ? &*overdue : nullptr;
   }

@@ -274,6 +274,9 @@ class Caches {
   // Called before Engine::Start with the engine's list of inodes whose caches are still to be invalidated. The list
   // lives as long as the engine.
   virtual void UseInvalidations(PendingInvalidations&) {}
+  // Called when the cluster begins to be short of space. Invalidates the pages that programs could store into without a
+  // read, since those have no space reserved (Engine::Reserve).
+  virtual Task<void> DropMappable() { co_return; }
   // Returns a guess whether reads of the file would be answered from the kernel's page cache.
   virtual bool HasPages(InodeId) const { return false; }
 };

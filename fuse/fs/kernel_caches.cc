@@ -130,6 +130,12 @@ Task<bool> KernelCaches::HasLockedStores(InodeId inode) {
 
 Task<void> KernelCaches::FinishAppend(InodeId file) { return fs_.appends().Finish(file); }
 
+Task<void> KernelCaches::DropMappable() {
+  TaskGroup drops(fs_.loop());
+  for (const InodeId file : fs_.files().Mappable()) drops.Spawn(DropInode(file, 0));
+  co_await drops.Join();
+}
+
 // The kernel queues a RELEASE before close(2) returns, but does not wait for it.
 Task<bool> KernelCaches::IsStillOpen(InodeId file, int flags) {
   if (notifier_.started()) static_cast<void>(co_await fs_.queue().Drain(fs_.NodeOf(file), fs_.device(), kReleasesCome));

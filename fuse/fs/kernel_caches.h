@@ -84,6 +84,7 @@ class KernelCaches : public client::Caches {
   Task<bool> HasLockedStores(InodeId file) override;
   Task<bool> IsStillOpen(InodeId file, int flags) override;
   Task<void> FinishAppend(InodeId file) override;
+  Task<void> DropMappable() override;
   void Exposed(const client::Attr& last) override;
   void UseInvalidations(client::PendingInvalidations& outdated) override { invalidations_ = &outdated; }
   client::PendingInvalidations& invalidations() { return *invalidations_; }

@@ -43,6 +43,14 @@ const KernelFilePtr& KernelFiles::Of(InodeId inode) {
   return file;
 }
 
+std::vector<InodeId> KernelFiles::Mappable() const {
+  std::vector<InodeId> found;
+  for (const auto& [inode, file] : files_) {
+    if (file->MayBeMapped() && file->pages.cached.length() > 0) found.push_back(inode);
+  }
+  return found;
+}
+
 KernelFilePtr KernelFiles::Open(InodeId inode, int flags) {
   const KernelFilePtr& file = Of(inode);
   ++file->handles.all;

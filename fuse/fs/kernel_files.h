@@ -48,6 +48,8 @@ class KernelFiles {
   KernelFilePtr Find(InodeId inode) const;
   // Returns the file's record. If there is none, returns a blank one, which is not added to the table.
   KernelFilePtr FindOrBlank(InodeId inode) const;
+  // Returns the files that may be mapped for writing, and have cached pages.
+  std::vector<InodeId> Mappable() const;
   // Open adds a handle with these open(2) flags to the file's counts, and returns the file's record. Close subtracts
   // the handle again.
   KernelFilePtr Open(InodeId inode, int flags);

@@ -182,6 +182,13 @@ Task<void> LockedMappings::BeforeFirstFill(FileHandle& handle, uint32_t process)
   co_await end;
 }
 
+Task<Status> LockedMappings::ReserveForStores(FileHandle& handle, uint32_t process, Extent pages) {
+  if (!co_await MayHaveStores(*handle.kernel, process, Role::kReader)) co_return Status();
+  const Status reserved = co_await fs_.engine().Reserve(*handle.handle, pages.begin, pages.length());
+  // Other errors must not stop a reader: the cluster may be read-only, for example.
+  co_return reserved || reserved.error().code != ErrorCode::kNoSpace ? Status() : reserved;
+}
+
 Task<bool> LockedMappings::BeforeSharing(KernelFile& file) {
   if (file.locked.mapped || !file.MayBeMapped()) co_return file.locked.mapped;
   const std::vector<uint32_t> releasers = std::exchange(file.locked.releasers, {});

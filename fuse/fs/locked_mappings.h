@@ -47,6 +47,10 @@ class LockedMappings {
   // Call before the kernel first reads pages through `handle`. If `process` maps the file for writing, takes the
   // exclusive lease unless another client has the file open. The next opener must then recall it, and sees the stores.
   Task<void> BeforeFirstFill(FileHandle& handle, uint32_t process);
+  // Call before the kernel reads `pages` through `handle`, which has O_RDWR. A store sends no request, so if `process`
+  // maps the file for writing and space is short, this reserves it now. If there is none, the read must fail, so that
+  // the process gets SIGBUS.
+  Task<Status> ReserveForStores(FileHandle& handle, uint32_t process, Extent pages);
   // Call before another client may read the file. Returns whether the kernel's pages must be invalidated first, because
   // they may hold mapped writes.
   Task<bool> BeforeSharing(KernelFile& file);

@@ -27,11 +27,15 @@ void SetCaching(MountFs& fs, FileHandle& file, fuse_file_info& info) {
   info.keep_cache = !file.direct;  // safe, since other clients' changes invalidate the pages (KernelCaches)
 }
 
-// At an open, invalidates two things that the kernel would otherwise keep using. One is attributes that show no
-// allocated blocks, if a mapping may have added some unnoticed. The other is the first page, if the access time is over
-// a day old, because reads from the page cache never update that time.
+// At an open, invalidates what the kernel would otherwise keep using: attributes that show no allocated blocks, if a
+// mapping may have added some unnoticed, and the first page, if the access time is over a day old, because reads from
+// the page cache never update that time.
 Task<void> RenewCaches(MountFs& fs, FileHandle& file, const client::Attr& attr) {
   if (fs.files().MayHideStores(attr)) fs.caches().DropAttributes(attr.inode);
+  // Pages that earlier readers have cached have no space reserved for a mapping's stores.
+  const bool maps_first = (file.flags & O_ACCMODE) == O_RDWR && file.kernel->handles.read_write == 1;
+  if (maps_first && fs.engine().IsShortOfSpace())
+    co_await fs.pages().DropRange(*file.kernel, file.kernel->pages.cached);
   const bool counts = fs.keeps_atimes() && !(file.flags & O_NOATIME) && (file.flags & O_ACCMODE) != O_WRONLY;
   if (!counts || file.kernel->pages.cached.length() == 0 || !fs.IsLive(attr.inode)) co_return;
   if (fs.engine().atimes().IsDayOld(attr)) co_await fs.pages().DropRange(*file.kernel, {0, PageSize()});
@@ -140,7 +144,12 @@ Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, 
   auto listed = reads.end();
   if (locks_pages && cached.MayBeMapped())
     listed = reads.insert(listed, {{offset, offset + size}, [&call] { return call.waiting(); }});
-  auto data = co_await fs.engine().Read(*file->handle, offset, size);
+  Status room;
+  if (for_pages && (file->flags & O_ACCMODE) == O_RDWR && fs.engine().IsShortOfSpace())
+    room = co_await fs.mappings().ReserveForStores(*file, call.process(), {offset, offset + size});
+  Result<Payload> data;
+  if (room) data = co_await fs.engine().Read(*file->handle, offset, size);
+  else data = Fail(room.error());
   if (listed != reads.end()) reads.erase(listed);
   if (for_pages) fs.files().GivesPages(cached, file->leases);
   const client::InodeState& state = *file->handle->state();
