@@ -3,7 +3,7 @@ add_library(shoal_fuse STATIC
   proc/files.cc proc/lineage.cc proc/mappings.cc proc/own_threads.cc proc/reader.cc
   base/channel.cc base/control.cc base/creds.cc base/mount_options.cc base/unix_socket.cc
   mounting/attach.cc mounting/file_pins.cc mounting/loss_notes.cc mounting/mount_table.cc mounting/remount.cc
-  mounting/sharing.cc
+  mounting/overlap.cc mounting/sharing.cc
   systemd/bus.cc systemd/units.cc
   state/ledger.cc state/unanswered.cc
   kernel/answered_threads.cc kernel/dir_packer.cc kernel/directory_moves.cc kernel/file_steps.cc kernel/kernel_file.cc
@@ -27,9 +27,11 @@ shoal_precompile(shoal_fuse <fuse/ops/ops.h>)
 # mount(8) and fstab find the file system by this name.
 add_executable(mount.fuse.shoal mount_helper.cc ../common/os/mount_info.cc)
 target_link_libraries(mount.fuse.shoal PRIVATE shoal_version)
-add_custom_command(TARGET mount.fuse.shoal POST_BUILD
-  COMMAND ${CMAKE_COMMAND} -E create_symlink mount.fuse.shoal ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/umount.fuse.shoal)
 # mount(8) looks in /sbin. Where that is a link, packages must name its target.
 file(REAL_PATH /sbin sbin)
 install(TARGETS mount.fuse.shoal DESTINATION ${sbin} COMPONENT client)
-install(FILES ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/umount.fuse.shoal DESTINATION ${sbin} COMPONENT client)
+foreach(link umount.fuse.shoal mount.fuseblk.shoal umount.fuseblk.shoal)
+  add_custom_command(TARGET mount.fuse.shoal POST_BUILD
+    COMMAND ${CMAKE_COMMAND} -E create_symlink mount.fuse.shoal ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/${link})
+  install(FILES ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/${link} DESTINATION ${sbin} COMPONENT client)
+endforeach()

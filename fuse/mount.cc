@@ -109,6 +109,7 @@ bool MayDieWithItsJob(const MountOptions& options) {
 Result<MountOptions> Prepare(const MountOptions& given) {
   MountOptions options = given;
   options.flush_on_close = given.flush_on_close.value_or(MayDieWithItsJob(given));
+  if (!options.socket.empty()) options.share = false;  // the supervisor decides which containers see it
   if (options.meta.empty()) {
     return Fail(
         ErrorCode::kInvalidArgument,
@@ -174,7 +175,8 @@ Status RunExecuted(Channel& keeper, const Message& first) {
 // What the daemon tells the command.
 void Tell(int socket, const Status& status) { SendDescriptor(socket, EncodeStatus(status), -1); }
 void Tell(int socket, const Attachment& attachment) {
-  SendDescriptor(socket, EncodeStatus({}) + static_cast<char>(attachment.place), attachment.descriptor.get());
+  SendDescriptor(socket, EncodeStatus({}) + static_cast<char>(attachment.place) + attachment.device,
+                 attachment.descriptor.get());
 }
 
 [[noreturn]] void RunDaemon(const MountOptions& options, MountCaller caller, int socket) {
@@ -235,7 +237,7 @@ Result<Attachment> WaitForDaemon(const MountOptions& options, MountCaller caller
     if (got < 0 && errno == EINTR) continue;
     if (got <= 0) break;
     text.append(part, static_cast<size_t>(got));
-    if (text.starts_with("0 ")) return Attachment{std::move(fuse), static_cast<Place>(text.back())};
+    if (text.starts_with("0 ")) return Attachment{std::move(fuse), static_cast<Place>(text[2]), text.substr(3)};
   }
   int status = 0;
   waitpid(child, &status, 0);

@@ -3,6 +3,7 @@
 // Hands all that means something over to `shoal mount`. By a link it is also what umount(8) runs, and calls `shoal
 // umount`:
 //   umount.fuse.shoal DIR [-nlfvr] [-N namespace] [-t type]
+// Further links serve the type fuseblk.shoal, which root's mounts have in the mount table.
 #include <fcntl.h>
 #include <libgen.h>
 #include <pwd.h>
@@ -24,7 +25,7 @@
 
 namespace {
 
-using shoal::FindMount, shoal::MountEntry, shoal::MountsOf;
+using shoal::BlockSource, shoal::FindMount, shoal::MountEntry, shoal::MountsOf;
 
 // `shoal` of the same build or installation: beside this program, or in ../bin of it, else the one in PATH.
 std::vector<std::string> Candidates() {
@@ -50,12 +51,12 @@ bool IsCopyOf(const std::string& source, const MountEntry& mount) {
 }
 
 // `mount -a` asks again for a directory that is mounted already: it expects of every mount that it shows the root of a
-// file system (mnt_table_is_fs_mounted() in util-linux's libmount).
+// file system, and the source exactly as fstab has it (mnt_table_is_fs_mounted() in util-linux's libmount).
 bool IsMounted(const std::string& source, const std::string& dir) {
   struct statx st;  // not from the kernel's cache: if its process has died, it is to be mounted anew
   if (statx(AT_FDCWD, dir.c_str(), AT_STATX_FORCE_SYNC, STATX_TYPE, &st) != 0) return false;
   const std::optional<MountEntry> mount = FindMount(dir);
-  return mount && mount->is_shoal() && (mount->source == source || IsCopyOf(source, *mount));
+  return mount && mount->is_shoal() && (BlockSource(mount->source) == BlockSource(source) || IsCopyOf(source, *mount));
 }
 
 std::vector<char*> Pointers(std::vector<std::string>& words) {

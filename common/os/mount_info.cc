@@ -24,6 +24,12 @@ std::string Unescape(std::string_view word) {
 
 }  // namespace
 
+std::string BlockSource(std::string_view source) {
+  while (source.starts_with('/')) source.remove_prefix(1);
+  while (source.ends_with('/')) source.remove_suffix(1);
+  return std::string(source);
+}
+
 std::vector<MountEntry> ParseMountInfo(std::string_view text) {
   std::vector<MountEntry> mounts;
   for (size_t from = 0; from < text.size();) {
@@ -45,6 +51,7 @@ std::vector<MountEntry> ParseMountInfo(std::string_view text) {
     constexpr std::string_view kOwner = ",user_id=";
     if (const size_t at = words.back().find(kOwner); at != line.npos)
       std::from_chars(words.back().begin() + at + kOwner.size(), words.back().end(), mounts.back().owner);
+    mounts.back().allow_other = words.back().contains(",allow_other");
   }
   return mounts;
 }

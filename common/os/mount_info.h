@@ -17,11 +17,16 @@ struct MountEntry {
   std::string source;
   std::string options;  // per-mount options, not the superblock's: "rw,nosuid"
   std::string id, parent_id;
-  std::string root;  // the directory within the file system that appears at the mount point
-  uid_t owner = 0;   // for a FUSE file system, the user who mounted it
+  std::string root;          // the directory within the file system that appears at the mount point
+  uid_t owner = 0;           // for a FUSE file system, the user who mounted it
+  bool allow_other = false;  // for a FUSE file system, whether other users may enter it
 
-  bool is_shoal() const { return type == "fuse.shoal"; }
+  bool is_shoal() const { return type == "fuse.shoal" || type == "fuseblk.shoal"; }
 };
+
+// Returns the source that a mount of type fuseblk.shoal shows for `source`. The kernel looks it up as the path of a
+// block device, so it can have no slash at its end, and must be relative.
+std::string BlockSource(std::string_view source);
 
 std::vector<MountEntry> ParseMountInfo(std::string_view text);
 std::vector<MountEntry> ReadMountTable(const std::string& process = "/proc/self");

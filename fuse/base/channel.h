@@ -30,7 +30,7 @@ inline constexpr std::string_view kRetire = "retire";
 // Tells the worker to unmount. The text is the number of the signal that asked for that.
 inline constexpr std::string_view kStop = "stop";
 // Sent by a worker to its keeper.
-inline constexpr std::string_view kAttach = "attach";  // carries the Place and descriptor of an Attachment
+inline constexpr std::string_view kAttach = "attach";  // carries an Attachment; the text is its Place and device
 // The worker process now serves the mount. The text is the device number, and the mount's first worker also sends the
 // mount's descriptors (HandoverFds). Both are left out if another mount's process serves this one.
 inline constexpr std::string_view kServing = "serving";
@@ -54,13 +54,13 @@ inline constexpr std::string_view kOk = "ok";
 inline constexpr std::string_view kFailed = "failed";  // text: the error (EncodeStatus)
 }  // namespace word
 
-// The descriptors that pass from one worker process of a mount to the next: /dev/fuse, then the shared memory with its
-// state.
+// The descriptors that pass from one worker process of a mount to the next: /dev/fuse, the shared memory with its
+// state, and those of the SyncDevice that it may be mounted on.
 using HandoverFds = std::vector<Descriptor>;
 std::vector<int> DescriptorsOf(const HandoverFds& fds);
 // Returns whether the FUSE connection of this /dev/fuse descriptor is still alive.
 bool Stands(const Descriptor& fuse);
-// Offsets in the mount's shared memory (the last of the HandoverFds). To show that they are alive, the keeper (the
+// Offsets in the mount's ledger (one of the HandoverFds). To show that they are alive, the keeper (the
 // supervisor process) locks kKeeperByte, and its workers lock kWorkersByte. These fcntl locks end with the process.
 inline constexpr off_t kKeeperByte = 0, kWorkersByte = 1;
 bool LockByte(const Descriptor& memory, off_t byte, short type);

@@ -15,9 +15,7 @@ namespace {
 
 std::string EndName(const std::string& device) { return "@shoal/mount/" + device; }
 std::string WriteOutName(const std::string& device) { return "@shoal/write-out/" + device; }
-std::string ClusterName(const std::string& device, const std::string& cluster) {
-  return "@shoal/cluster/" + device + "/" + cluster;
-}
+std::string TagName(const std::string& device, const std::string& tag) { return "@shoal/tag/" + device + "/" + tag; }
 
 // When a mount reports to `shoal umount` that data may be lost, this prefix means that the servers have the data but
 // have not synced it.
@@ -48,13 +46,13 @@ bool PollFor(int fd, Duration timeout) {
   }
 }
 
-Status ControlSocket::Listen(EventLoop& loop, const std::string& device, const std::string& cluster,
+Status ControlSocket::Listen(EventLoop& loop, const std::string& device, const std::vector<std::string>& tags,
                              std::function<void(Descriptor)> write_out) {
   constexpr int kBacklog = 16;
   ends_ = ListenUnix(EndName(device), SOCK_STREAM, kBacklog);
   if (ends_) writes_ = ListenUnix(WriteOutName(device), SOCK_STREAM, kBacklog);
   if (!writes_) return Fail(ErrnoError(errno, "the mount's control socket"));
-  cluster_ = BindUnix(ClusterName(device, cluster), SOCK_DGRAM);
+  for (const std::string& tag : tags) tags_.push_back(BindUnix(TagName(device, tag), SOCK_DGRAM));
   write_out_ = std::move(write_out);
   loop.WatchReadable(ends_.get(), [this] { Accept(); });
   loop.WatchReadable(writes_.get(), [this] { AcceptWriteOut(); });
@@ -67,7 +65,7 @@ void ControlSocket::TellLoss(const Error& loss) {
 
 void ControlSocket::Release() {
   if (!write_out_) return;
-  cluster_ = Descriptor();
+  tags_.clear();
   Accept();
   AcceptWriteOut();
   const Descriptor null(open("/dev/null", O_RDWR | O_CLOEXEC));
@@ -91,8 +89,8 @@ void ControlSocket::Accept() {
   }
 }
 
-bool ServesCluster(const std::string& device, const std::string& cluster) {
-  return static_cast<bool>(ConnectUnix(ClusterName(device, cluster), SOCK_DGRAM));
+bool HasTag(const std::string& device, const std::string& tag) {
+  return static_cast<bool>(ConnectUnix(TagName(device, tag), SOCK_DGRAM));
 }
 
 void TellLoss(int socket, const Error& loss) {

@@ -22,8 +22,8 @@ class ControlSocket {
  public:
   // Starts listening. For each process that connects to wait for a flush, `write_out` gets the connection, and must
   // close it when the flush is done. Fails while the process of an earlier mount with the same device number still has
-  // the sockets' names.
-  Status Listen(EventLoop& loop, const std::string& device, const std::string& cluster,
+  // the sockets' names. Other processes can test for each of `tags` with HasTag.
+  Status Listen(EventLoop& loop, const std::string& device, const std::vector<std::string>& tags,
                 std::function<void(Descriptor)> write_out);
   // Reports the data loss `loss` to all processes that are waiting for this process to exit.
   void TellLoss(const Error& loss);
@@ -34,14 +34,14 @@ class ControlSocket {
  private:
   void Accept();
   void AcceptWriteOut();
-  Descriptor ends_, writes_;  // listening sockets, for waiting for this process's exit and for a flush
-  Descriptor cluster_;        // bound to a name with the cluster's id, which ServesCluster looks for
+  Descriptor ends_, writes_;      // listening sockets, for waiting for this process's exit and for a flush
+  std::vector<Descriptor> tags_;  // each is bound to a name with one tag
   std::vector<Descriptor> connections_;
   std::function<void(Descriptor)> write_out_;
 };
 
-// Returns whether the process that serves the mount on `device` says that it belongs to `cluster`. Never blocks.
-bool ServesCluster(const std::string& device, const std::string& cluster);
+// Returns whether the process that serves the mount on `device` has this tag. Never blocks.
+bool HasTag(const std::string& device, const std::string& tag);
 
 // Reports the data loss `loss` to the waiting process on `socket`. The code kUnavailable means that the data was
 // written but not synced.

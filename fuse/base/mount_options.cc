@@ -254,6 +254,7 @@ std::string EncodeOptions(const MountOptions& options) {
   flag("dirsync", options.dirsync);
   flag("flush_on_close", options.flush_on_close == true);
   flag("stable_inodes", options.stable_inodes);
+  flag("nosharecache", !options.share);
   return text;
 }
 

@@ -63,8 +63,11 @@ void Handover::Publish(MountFs& fs, const FuseSession& session, bool shared) {
             .shared = shared,
             .has_top = fs.has_top()};
   SaveKey(fs.engine());
-  const int fds[kHandoverFds] = {session.fd(), fds_[kJournalIndex].get(), ledger_->fd()};
+  std::vector<int> fds = DescriptorsOf(fds_);
+  fds[kFuseIndex] = session.fd();
+  fds[kLedgerIndex] = ledger_->fd();
   keeper_.Send(word::kServing, fs.device(), fds);
+  fds_.resize(kHandoverFds);
 }
 
 void Handover::SaveKey(const client::Engine& engine) {
@@ -100,12 +103,16 @@ Task<void> Handover::AnswerCheck(EventLoop& loop, HandoverFds fds) {
 
 Task<Status> Handover::SucceedEngine(MountFs& fs) {
   CO_TRY_ASSIGN(inheritance_, co_await fs.engine().Succeed());
-  fs.SetRoot(facts_.shared ? kRootInode : fs.engine().root(), facts_.has_top);
+  fs.SetRoot(facts_.shared ? fs.engine().key_root() : fs.engine().root(), facts_.has_top);
   fs.SetDevice(facts_.device);
   co_return Status();
 }
 
 Status Handover::Resume(MountFs& fs, FuseSession& session) {
+  if (fds_.size() == kHandoverFds + SyncDevice::kKeptFds) {
+    TRY_ASSIGN(std::unique_ptr<SyncDevice> device, SyncDevice::Adopt(std::span(fds_).subspan(kHandoverFds)));
+    fs.sync_hook().MountedOn(std::move(device));
+  }
   TRY(session.RepeatInit(facts_.init));
   TRY(fs.Inherit(inheritance_));
   inheritance_ = {};

@@ -2,7 +2,9 @@
 // (docs/internals/mount-handover.md).
 #pragma once
 
+#include <algorithm>
 #include <functional>
+#include <iterator>
 #include <memory>
 
 #include "fuse/base/channel.h"
@@ -25,6 +27,8 @@ class Handover {
   // Returns the options for an engine that keeps its state in that journal.
   Result<client::ClientOptions> Open();
   Ledger& ledger() { return *ledger_; }
+  // Has Publish also pass on `fds`, which keep the device that the file system is mounted on (SyncDevice::Make).
+  void KeepDevice(HandoverFds fds) { std::ranges::move(fds, std::back_inserter(fds_)); }
   // Sends /dev/fuse and the shared memory to the supervisor process (keeper). From then on, the mount survives the
   // death of this process.
   void Publish(MountFs& fs, const FuseSession& session, bool shared);

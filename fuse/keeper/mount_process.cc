@@ -23,6 +23,7 @@
 #include "common/proto/meta.pb.h"
 #include "fuse/mounting/loss_notes.h"
 #include "fuse/mounting/mount_table.h"
+#include "fuse/mounting/overlap.h"
 
 namespace shoal::fuse {
 namespace {
@@ -196,7 +197,7 @@ void MountProcess::CheckParent() {
   char byte;
   const bool gone = recv(parent_, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 0;
   if (gone && !ready_) GiveUp(1);
-  if (gone) whole_ = Descriptor();
+  if (gone) std::thread([whole = std::move(whole_)] {}).detach();  // see MakeMount
   else parent_timer_ = loop_.RunAfter(ready_ ? kMountedCheck : kParentCheck, [this] { CheckParent(); });
 }
 
@@ -265,37 +266,31 @@ Task<void> MountProcess::Main() {
 }
 
 void MountProcess::SendAttachment(int descriptor, Place place) {
-  keeper_.Send(word::kAttach, std::string(1, static_cast<char>(place)), std::array{descriptor});
+  keeper_.Send(word::kAttach, static_cast<char>(place) + device_, std::array{descriptor});
 }
 
 void MountProcess::TellTerminal() {
-  // An earlier attempt has printed the warnings. But the last attempt (without `attach`) gives up sharing a process,
-  // which needs a new warning.
-  if (options_.warned && options_.attach) return;
-  if (options_.share && options_.socket.empty() && !options_.stable_inodes)
-    SayAtStart(options_, WarningOfUnshared(cluster_, device_, options_.mountpoint, why_not_shared_));
-  if (other_.descriptor && options_.cache_root_acl && other_.place == Place::kBelowRoot) {
+  if (!options_.warned && other_.descriptor && options_.cache_root_acl && other_.place == Place::kBelowRoot) {
     SayAtStart(options_,
                "cache_root_acl is ignored, as " + options_.mountpoint + " shares the process of a mount without it");
   }
 }
 
 // Looks for a running process that serves this cluster and can serve this mount too. It first asks the cluster for its
-// id, without opening a session, which could make that process lose cached state.
+// id. It looks up no directory, which could make that process lose cached state.
 Task<Status> MountProcess::FindOther() {
   Metrics metrics;
   client::ClientOptions asking = engine_options_;
-  asking.open_session = false;
+  asking.open_session = !asking.key.identity.empty();  // only a session tells the directory of a client key
+  asking.subdir.clear();
+  asking.cache.clear();
   client::Engine engine(loop_, std::move(asking), metrics);
-  Status asked = co_await engine.Start();
-  if (asked) {
-    Result<pb::ClusterStatusResponse> status = co_await engine.ClusterStatus();
-    if (status) cluster_ = status->cluster_uuid();
-    else asked = Fail(std::move(status).error());
-  }
+  const Status asked = co_await engine.Start();
+  cluster_ = engine.cluster_uuid();
+  key_root_ = engine.key_root();
   static_cast<void>(co_await engine.Stop(kNothingToWriteTimeout));
   if (!asked || cluster_.empty()) co_return asked;
-  sharing_ = std::make_unique<Sharing>(loop_, SharingName(cluster_, options_));
+  sharing_ = std::make_unique<Sharing>(loop_, SharingName(cluster_, engine_options_.key.identity, options_));
   Result<Descriptor> found = co_await sharing_->Find();
   if (found && *found) co_await Join(std::move(*found));
   if (found) co_return Status();
@@ -308,7 +303,7 @@ Task<Status> MountProcess::FindOther() {
 Task<void> MountProcess::Join(Descriptor fuse) {
   device_ = sharing_->facts().device;
   other_.place = sharing_->facts().has_top ? Place::kBelowUsedTop : Place::kBelowRoot;
-  const bool copies = NeedsCopy(fuse.get(), options_);
+  const bool copies = NeedsCopy(fuse.get(), device_, options_);
   for (Duration waited = 0s; copies && waited < kFirstMountTime && Stands(fuse); waited += kMountedCheck) {
     other_.descriptor = CopyMountOf(device_);
     if (other_.descriptor) co_return;
@@ -317,20 +312,43 @@ Task<void> MountProcess::Join(Descriptor fuse) {
   other_.descriptor = std::move(fuse);
 }
 
-// Creates the file system as a detached mount, for the waiting mount command to attach, and returns its /dev/fuse
-// descriptor. Returns an empty descriptor if the kernel or container doesn't allow that. This process then mounts
-// through libfuse, as for an ordinary user.
-Descriptor MountProcess::MakeDetached() {
+// Creates the file system as the detached mount `whole_`, on `device` unless that is empty. Returns its /dev/fuse
+// descriptor.
+Result<Descriptor> MountProcess::MakeDetached(const std::string& device) {
   Descriptor fuse(open("/dev/fuse", O_RDWR | O_CLOEXEC));
-  Result<Descriptor> whole = MakeMount(fuse.get(), options_);
-  Result<std::string> device = whole ? DeviceOf(*whole) : Fail(whole.error());
-  if (device) {
-    whole_ = std::move(*whole);
-    device_ = std::move(*device);
-    return fuse;
+  TRY_ASSIGN(Descriptor whole, MakeMount(fuse.get(), device, options_));
+  TRY_ASSIGN(device_, DeviceOf(whole));
+  whole_ = std::move(whole);
+  return fuse;
+}
+
+// Creates the file system on a loop device, so that syncfs(2) waits for it. Unless the mount command `attaches` it,
+// this process does.
+Result<Descriptor> MountProcess::MakeOnDevice(bool attaches) {
+  if (geteuid() != 0) return Fail(ErrorCode::kNotPermitted, "the mount is not root's");
+  // A supervisor keeps the mount's descriptors while no worker runs, and every sync(2) would wait that long.
+  if (!options_.socket.empty() || LEFT_OUT("mount:device")) return Fail(ErrorCode::kNotSupported, "it has --socket");
+  HandoverFds kept;
+  TRY_ASSIGN(std::unique_ptr<SyncDevice> device, SyncDevice::Make(&kept));
+  TRY_ASSIGN(Descriptor fuse, MakeDetached(device->number()));
+  if (!attaches) {
+    TRY(MoveMount(std::exchange(whole_, Descriptor()), options_.mountpoint));
   }
+  handover_.KeepDevice(std::move(kept));
+  fs_->sync_hook().MountedOn(std::move(device));
+  return fuse;
+}
+
+// Creates the file system, and returns its /dev/fuse descriptor. Returns an empty descriptor if the user, the kernel or
+// the container can only mount through libfuse.
+Descriptor MountProcess::MakeFileSystem(bool attaches) {
+  Result<Descriptor> fuse = MakeOnDevice(attaches);
+  if (!fuse) LogInfo("syncfs(2) does not wait for this mount, so use 'shoal sync': {}", fuse.error().message);
+  if (!fuse && attaches) fuse = MakeDetached("");
+  if (fuse) return std::move(*fuse);
+  device_.clear();
   if (!sharing_) return Descriptor();
-  why_not_shared_ = ToString(device.error());
+  why_not_shared_ = ToString(fuse.error());
   LogInfo("{} gets a process of its own: {}", options_.mountpoint, why_not_shared_);
   sharing_.reset();
   return Descriptor();
@@ -343,12 +361,14 @@ Status MountProcess::MakeEngine() {
 }
 
 Task<Status> MountProcess::Begin() {
-  why_not_shared_ = WhyNotShared(options_, !engine_options_.key.identity.empty());
+  why_not_shared_ = WhyNotShared(options_);
   if (why_not_shared_.empty()) {
     CO_TRY(co_await FindOther());
     if (other_.descriptor) {
       SayLosses(options_, cluster_);
-      co_return Status();
+      const Status apart = CheckOverlap(options_, {cluster_, key_root_}, device_, "");
+      if (!apart) other_.descriptor = Descriptor();
+      co_return apart;
     }
   }
   CO_TRY(handover_.CreateMemory());
@@ -356,14 +376,15 @@ Task<Status> MountProcess::Begin() {
   CO_TRY(co_await engine_->Start());
   started_ = true;
   cluster_ = engine_->cluster_uuid();
+  key_root_ = engine_->key_root();
+  CO_TRY(CheckOverlap(options_, {cluster_, key_root_}, "", why_not_shared_));
   SayLosses(options_, cluster_);
   if (const std::string trouble = engine_->DiskCacheTrouble(); !trouble.empty() && !options_.warned)
     SayAtStart(options_, "Warning: " + trouble);
-  Descriptor fuse;
   const bool wants_top = options_.cache_root_acl && options_.attach && !options_.foreground && geteuid() == 0;
-  if (sharing_ || wants_top) fuse = MakeDetached();
   fs_ = std::make_unique<MountFs>(loop_, *engine_, handover_.ledger(), options_, metrics_);
-  fs_->SetRoot(sharing_ ? kRootInode : engine_->root(), fuse && wants_top);
+  Descriptor fuse = MakeFileSystem(sharing_ || wants_top);
+  fs_->SetRoot(sharing_ ? key_root_ : engine_->root(), fuse && wants_top);
   CO_TRY(StartSession(std::move(fuse)));
   while (!ready_ && !ended_) co_await changed_.Wait();
   if (ended_) {
@@ -386,7 +407,9 @@ Task<Status> MountProcess::TakeOver() {
   fs_ = std::make_unique<MountFs>(loop_, *engine_, handover_.ledger(), options_, metrics_);
   CO_TRY(co_await handover_.SucceedEngine(*fs_));
   started_ = true;
-  if (handover_.facts().shared) sharing_ = std::make_unique<Sharing>(loop_, SharingName(cluster_, options_));
+  key_root_ = engine_->key_root();
+  if (handover_.facts().shared)
+    sharing_ = std::make_unique<Sharing>(loop_, SharingName(cluster_, engine_options_.key.identity, options_));
   CO_TRY(StartSession(handover_.TakeFuse()));
   co_return handover_.Resume(*fs_, *session_);
 }
@@ -437,7 +460,7 @@ void MountProcess::OnUsable() {
     SetReadAhead();
     LogInfo("cluster {} is mounted on {}", cluster_, options_.mountpoint);
     if (whole_) {
-      const bool copies = NeedsCopy(session_->fd(), options_);
+      const bool copies = NeedsCopy(session_->fd(), device_, options_);
       const Place place = !fs_->has_top() ? Place::kBelowRoot : sharing_ ? Place::kBelowTop : Place::kTop;
       SendAttachment(copies ? whole_.get() : session_->fd(), place);
     }
@@ -470,7 +493,7 @@ Task<void> MountProcess::ProbeAnyMount() {
 
 void MountProcess::ListenForUnmounts() {
   control_ = std::make_unique<ControlSocket>();
-  Status listens = control_->Listen(loop_, device_, cluster_,
+  Status listens = control_->Listen(loop_, device_, OverlapTags(options_, {cluster_, key_root_}),
                                     [this](Descriptor asking) { tasks_.Spawn(WriteOut(std::move(asking))); });
   if (!listens) control_timer_ = loop_.RunAfter(kMountedCheck, [this] { ListenForUnmounts(); });
 }
@@ -512,7 +535,10 @@ Task<void> MountProcess::WriteOut(Descriptor asking) {
   if (!synced) {
     LogWarning("writing out: {}", ToString(synced.error()));
     // The other mounts keep this process running, so overdue writes are not lost, and get no note.
-    if (const Status flushed = co_await engine_->FlushAll(); !flushed) co_return TellLoss(answered.get(), flushed.error());
+    if (const Status flushed = co_await engine_->FlushAll(); !flushed) {
+      const std::string why = "it is still trying to store " + flushed.error().message;
+      co_return TellLoss(answered.get(), {ErrorCode::kUnavailable, why});
+    }
   }
   const uint64_t early_losses = metrics_.counter("shoal_client_early_losses_total", "").value();
   if (std::exchange(told_early_losses_, early_losses) == early_losses && losses.value() == before) {
@@ -527,7 +553,7 @@ Task<void> MountProcess::WriteOut(Descriptor asking) {
 
 void MountProcess::SetReadAhead() {
   if (geteuid() != 0) return;
-  std::ofstream file("/sys/class/bdi/" + device_ + "/read_ahead_kb");
+  std::ofstream file(BdiPath(device_) + "/read_ahead_kb");
   file << options_.read_ahead_kib << std::endl;
   if (!file) LogInfo("the kernel's read-ahead stays at 128 KiB, as /sys is not writable");
 }
@@ -542,8 +568,8 @@ Task<void> MountProcess::WaitForEnd() {
 Task<void> MountProcess::TakeAway() {
   int signals = stop_;
   if (sharing_) sharing_->End();
-  whole_ = Descriptor();
-  unmounter_ = std::thread([this] {
+  unmounter_ = std::thread([this, whole = std::move(whole_)]() mutable {
+    whole = Descriptor();
     SyncAndUnmount(options_, device_);
     loop_.Post([this] {
       taken_away_ = true;
@@ -586,6 +612,7 @@ Task<void> MountProcess::Finish() {
   if (control_) control_->Release();
   if (result_) keeper_.Send(word::kEnding);
   if (session_) session_->Cut(device_);  // requests that are still waiting fail with ENOTCONN
+  if (fs_) fs_->sync_hook().Unmounted();
   if (unmounter_.joinable()) unmounter_.join();
   if (fs_) fs_->ReleaseAll();
   if (engine_) {

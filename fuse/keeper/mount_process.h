@@ -53,7 +53,9 @@ class MountProcess {
   Task<Status> FindOther();
   Task<Status> Begin();
   Task<void> Join(Descriptor fuse);
-  Descriptor MakeDetached();
+  Result<Descriptor> MakeDetached(const std::string& device);
+  Result<Descriptor> MakeOnDevice(bool attaches);
+  Descriptor MakeFileSystem(bool attaches);
   void SendAttachment(int descriptor, Place place);
   void TellTerminal();
   Task<void> WaitForEnd();
@@ -96,6 +98,7 @@ class MountProcess {
   std::unique_ptr<Sharing> sharing_;  // lets other mounts share this process; null if it serves only one
   Attachment other_;                  // what to mount if another mount's process will serve this one too
   std::string cluster_, why_not_shared_;
+  InodeId key_root_ = kRootInode;
   Descriptor whole_;  // a detached mount that keeps the file system alive until the command has attached it
   TaskGroup tasks_;
   HttpServer http_;

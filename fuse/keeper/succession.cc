@@ -65,7 +65,7 @@ Result<Inheritance> FindInheritance(const MountOptions& options) {
 }
 
 Status Keeper::LockMount(bool lock) {
-  if (LockByte(fds_.back(), kKeeperByte, lock ? F_WRLCK : F_UNLCK)) return {};
+  if (LockByte(fds_[kLedgerIndex], kKeeperByte, lock ? F_WRLCK : F_UNLCK)) return {};
   return Fail(ErrorCode::kBusy, "another process keeps the mount on " + options_.mountpoint);
 }
 
@@ -102,7 +102,7 @@ Result<Message> Keeper::Await(Worker& worker, std::string_view wanted, Duration 
     if (!message) continue;
     if (message->word == wanted) return std::move(*message);
     if (message->word == word::kAttach && !message->descriptors.empty())
-      to_attach_ = {std::move(message->descriptors[0]), static_cast<Place>(message->text[0])};
+      to_attach_ = {std::move(message->descriptors[0]), static_cast<Place>(message->text[0]), message->text.substr(1)};
     if (message->word == word::kFailed || message->word == word::kEnded) {
       TRY(DecodeStatus(message->text));
     }
@@ -200,7 +200,7 @@ Status Keeper::Inherit(Inheritance inheritance) {
   device_ = facts.device;
   if (!inheritance.keeper) {
     TRY(LockMount(true));
-    OutwaitOrphan(fds_.back());
+    OutwaitOrphan(fds_[kLedgerIndex]);
     Restart();
     if (!result_) return Announce();
     Finish();
@@ -236,7 +236,7 @@ void Keeper::Yield(Channel& successor) {
     return;
   }
   LogWarning("process {} has failed to take {} over", successor.peer().pid, options_.mountpoint);
-  OutwaitOrphan(fds_.back());
+  OutwaitOrphan(fds_[kLedgerIndex]);
   Restart();
   // If this process still listens at options_.socket, don't bind it again: that would leave a moment in which the next
   // supervisor process could not connect.

@@ -12,12 +12,14 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <sys/uio.h>
 
+#include <atomic>
 #include <cerrno>
 #include <future>
+#include <optional>
 #include <thread>
-#include <vector>
 
 #include "common/os/system_calls.h"
 #include "fuse/mounting/attach.h"
@@ -25,14 +27,23 @@
 namespace shoal::fuse {
 namespace {
 
-// The serving thread's descriptor numbers for /dev/fuse (kFileFuse) and for the socket to the SyncDevice (kFileOwner).
-constexpr int kFileFuse = 0, kFileOwner = 1;
+// The serving thread's descriptor numbers for /dev/fuse, for the socket to the SyncDevice, and for the mount namespace.
+constexpr int kFileFuse = 0, kFileOwner = 1, kFileNamespace = 2;
+constexpr size_t kKeptFuse = 0, kKeptMemory = 1, kKeptDevice = 2;
 constexpr int kLoopTries = 20;  // attempts to attach a free loop device, which another process may take first
 
-// Distance in bytes between the device's two pages that get dirtied, so that they never share a large folio.
+// Distance in bytes between the device's pages that get dirtied, so that they never share a large folio. None lies at
+// either end of the device, where udev looks for a file system.
 constexpr off_t kPagesApart = 8 << 20;
+constexpr int kPairsOfPages = 4;
 
 uint32_t PageBytes() { return static_cast<uint32_t>(sysconf(_SC_PAGESIZE)); }
+
+// The start of a FUSE request, which is all that is needed to answer it.
+struct FileRequest {
+  fuse_in_header in;
+  fuse_write_in write;  // a READ has its size in the same place
+};
 
 // Answers a FUSE request for the loop device's file. This thread has a private descriptor table, so it makes raw system
 // calls: TSan assumes one table per process.
@@ -47,7 +58,8 @@ void AnswerForFile(const fuse_in_header& in, const Body& body) {
   AnswerForFile(in, 0, &body, sizeof body);
 }
 
-void ServeFileRequest(const fuse_in_header& in) {
+void ServeFileRequest(const FileRequest& request) {
+  const fuse_in_header& in = request.in;
   switch (in.opcode) {
     case FUSE_INIT: {
       fuse_init_out init{};
@@ -61,7 +73,7 @@ void ServeFileRequest(const fuse_in_header& in) {
       file.attr_valid = INT32_MAX;
       file.attr.ino = file.attr.nlink = 1;
       file.attr.mode = S_IFREG | 0600;
-      file.attr.size = kPagesApart + PageBytes();
+      file.attr.size = (2 * kPairsOfPages + 1) * kPagesApart;
       return AnswerForFile(in, file);
     }
     case FUSE_OPEN: {
@@ -70,19 +82,11 @@ void ServeFileRequest(const fuse_in_header& in) {
       return AnswerForFile(in, opened);
     }
     case FUSE_READ: {
-      const std::vector<char> zeros(reinterpret_cast<const fuse_read_in*>(&in + 1)->size);
+      const std::vector<char> zeros(request.write.size);
       return AnswerForFile(in, 0, zeros.data(), zeros.size());
     }
-    case FUSE_WRITE: {
-      char byte = 0;
-      const auto& write = *reinterpret_cast<const fuse_write_in*>(&in + 1);
-      // Report the write to the SyncDevice, and wait until EndWrite is called. A large folio arrives as several writes,
-      // so report only the write of its first page.
-      const bool counts = write.offset % kPagesApart == 0 && syscall(SYS_write, kFileOwner, &byte, 1) == 1;
-      while (counts && syscall(SYS_read, kFileOwner, &byte, 1) < 0 && errno == EINTR) {
-      }
-      return AnswerForFile(in, fuse_write_out{.size = write.size, .padding = 0});
-    }
+    case FUSE_WRITE: return AnswerForFile(in, fuse_write_out{.size = request.write.size, .padding = 0});
+    case 0:
     case FUSE_FORGET:
     case FUSE_BATCH_FORGET:
     case FUSE_INTERRUPT: return;
@@ -90,34 +94,15 @@ void ServeFileRequest(const fuse_in_header& in) {
   }
 }
 
-// Serves the FUSE file that backs the loop device. The thread takes a private descriptor table to avoid a deadlock when
-// the process is killed: closing the loop device waits for its pending write, which then ends only when /dev/fuse is
-// closed. With its own table, this thread closes /dev/fuse independently as it dies.
-void ServeFile(int fuse, int owner, std::promise<int> started) {
-  prctl(PR_SET_NAME, "sync-device");
-  if (unshare(CLONE_FILES) != 0) return started.set_value(errno);
-  syscall(SYS_dup3, fuse, kFileFuse, 0);
-  syscall(SYS_dup3, owner, kFileOwner, 0);
-  CloseFrom(kFileOwner + 1);
-  started.set_value(0);
-  std::vector<uint64_t> request((FUSE_MIN_READ_BUFFER + PageBytes()) / sizeof(uint64_t));
-  for (;;) {
-    if (syscall(SYS_read, kFileFuse, request.data(), request.size() * sizeof(uint64_t)) > 0)
-      ServeFileRequest(*reinterpret_cast<const fuse_in_header*>(request.data()));
-    else if (errno != EINTR && errno != ENOENT) return;
-  }
-}
-
-Result<Descriptor> MountServedFile(int owner) {
-  const Descriptor fuse(open("/dev/fuse", O_RDWR | O_CLOEXEC));
-  if (!fuse) return Fail(ErrnoError(errno, "/dev/fuse"));
-  TRY_ASSIGN(Descriptor mount, MountFuse(fuse.get(), {{"source", "shoal-sync"}, {"rootmode", "100000"}}, 0));
-  std::promise<int> started;
-  std::future<int> outcome = started.get_future();
-  // The thread ends when the file's last user closes it.
-  std::thread(ServeFile, fuse.get(), owner, std::move(started)).detach();
-  if (const int error = outcome.get()) return Fail(ErrnoError(error, "unshare"));
-  return mount;
+// Reports the write of a page to the SyncDevice, and returns what EndWrite says. Returns nullopt if the socket is shut.
+std::optional<bool> AskOwner(uint8_t page) {
+  bool succeeded = false;
+  long got = syscall(SYS_sendto, kFileOwner, &page, 1, MSG_NOSIGNAL, nullptr, 0);
+  if (got != 1) return std::nullopt;
+  do {
+    got = syscall(SYS_read, kFileOwner, &succeeded, 1);
+  } while (got < 0 && errno == EINTR);
+  return got == 1 ? std::optional(succeeded) : std::nullopt;
 }
 
 Result<Descriptor> AttachLoop(const Descriptor& control, const Descriptor& file) {
@@ -135,56 +120,147 @@ Result<Descriptor> AttachLoop(const Descriptor& control, const Descriptor& file)
   }
 }
 
+// `blockdev --setro` persists from the device's previous user.
+bool MakeWritable(const Descriptor& device) {
+  const int read_only = 0;
+  return ioctl(device.get(), BLKROSET, &read_only) == 0;
+}
+
 }  // namespace
 
-Result<std::unique_ptr<SyncDevice>> SyncDevice::Make() {
-  const Descriptor control(open("/dev/loop-control", O_RDWR | O_CLOEXEC));
-  if (!control) return Fail(ErrnoError(errno, "/dev/loop-control"));
+// Memory that outlives the process. The kernel copies each request straight there, so a crash loses none.
+struct SyncDevice::Shared {
+  FileRequest last;
+  uint32_t servers;  // how many processes have served the file
+  std::atomic<bool> released;
+};
+
+// Serves the FUSE file that backs the loop device, until its last user closes it. It begins with the last request of
+// the previous process. The kernel ignores a second answer to that.
+void SyncDevice::Serve(Shared& shared) {
+  FileRequest& request = shared.last;
+  std::vector<char> rest(FUSE_MIN_READ_BUFFER + PageBytes());
+  const iovec parts[] = {{&request, sizeof request}, {rest.data(), rest.size()}};
+  do {
+    std::optional<bool> succeeded = true;
+    // A large folio arrives as several writes, so report only the write of its first page.
+    if (request.in.opcode == FUSE_WRITE && request.write.offset % kPagesApart == 0)
+      succeeded = AskOwner(static_cast<uint8_t>(request.write.offset / kPagesApart));
+    if (!succeeded && !shared.released) return;  // the process is exiting, and leaves the write to the next
+    if (succeeded == false) AnswerForFile(request.in, EIO);
+    else ServeFileRequest(request);
+    request.in.opcode = 0;
+  } while (syscall(SYS_readv, kFileFuse, parts, std::size(parts)) > 0 || errno == EINTR || errno == ENOENT);
+}
+
+Status SyncDevice::Start(const Descriptor& fuse, const Descriptor& memory) {
+  void* const mapped = mmap(nullptr, sizeof(Shared), PROT_READ | PROT_WRITE, MAP_SHARED, memory.get(), 0);
+  if (mapped == MAP_FAILED) return Fail(ErrnoError(errno, "the memory of the loop device"));
+  shared_.reset(static_cast<Shared*>(mapped), [](Shared* all) { munmap(all, sizeof(Shared)); });
+  first_page_ = static_cast<uint8_t>(1 + 2 * (shared_->servers++ % kPairsOfPages));
   int ends[2];
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) return Fail(ErrnoError(errno, "socketpair"));
-  auto made = std::make_unique<SyncDevice>(Descriptor(ends[0]), Descriptor(ends[1]));
-  TRY_ASSIGN(const Descriptor mount, MountServedFile(ends[1]));
+  here_ = Descriptor(ends[0]);
+  there_ = Descriptor(ends[1]);
+  namespace_ = Descriptor(open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC));
+  if (!namespace_) return Fail(ErrnoError(errno, "/proc/self/ns/mnt"));
+  std::promise<int> started;
+  std::future<int> outcome = started.get_future();
+  // The thread takes a private descriptor table to avoid a deadlock when the process is killed: closing the loop device
+  // waits for its pending write, which then ends only when /dev/fuse is closed. With its own table, the thread closes
+  // /dev/fuse independently as it dies.
+  std::thread([this, file = fuse.get(), shared = shared_, started = std::move(started)]() mutable {
+    prctl(PR_SET_NAME, "sync-device");
+    if (unshare(CLONE_FILES) != 0) return started.set_value(errno);
+    syscall(SYS_dup3, file, kFileFuse, 0);
+    syscall(SYS_dup3, there_.get(), kFileOwner, 0);
+    syscall(SYS_dup3, namespace_.get(), kFileNamespace, 0);
+    CloseFrom(kFileNamespace + 1);
+    started.set_value(0);
+    Serve(*shared);
+  }).detach();
+  if (const int error = outcome.get()) return Fail(ErrnoError(error, "unshare"));
+  return {};
+}
+
+Result<std::unique_ptr<SyncDevice>> SyncDevice::Make(std::vector<Descriptor>* kept) {
+  const Descriptor control(open("/dev/loop-control", O_RDWR | O_CLOEXEC));
+  if (!control) return Fail(ErrnoError(errno, "/dev/loop-control"));
+  Descriptor fuse(open("/dev/fuse", O_RDWR | O_CLOEXEC));
+  if (!fuse) return Fail(ErrnoError(errno, "/dev/fuse"));
+  Descriptor memory(memfd_create("shoal-sync", MFD_CLOEXEC));
+  if (!memory || ftruncate(memory.get(), sizeof(Shared)) != 0) return Fail(ErrnoError(errno, "memfd_create"));
+  TRY_ASSIGN(const Descriptor mount, MountFuse(fuse.get(), {{"source", "shoal-sync"}, {"rootmode", "100000"}}, 0));
+  auto made = std::make_unique<SyncDevice>();
+  TRY(made->Start(fuse, memory));
+  if (!kept) fuse = Descriptor();
   const Descriptor file(open(fmt::format("/proc/self/fd/{}", mount.get()).c_str(), O_RDWR | O_CLOEXEC));
   struct stat st {};
   if (!file || fstat(file.get(), &st) != 0)  // fstat makes the kernel cache the size, which the loop device takes over
     return Fail(ErrnoError(errno, "the file of the loop device"));
   TRY_ASSIGN(made->device_, AttachLoop(control, file));
-  for (size_t i = 0; i < made->pages_.size(); ++i) {
-    void* page =
-        mmap(nullptr, PageBytes(), PROT_READ, MAP_SHARED, made->device_.get(), static_cast<off_t>(i) * kPagesApart);
-    if (page == MAP_FAILED) return Fail(ErrnoError(errno, "mapping the loop device"));
-    made->pages_[i] = page;
-    madvise(page, PageBytes(), MADV_RANDOM);
-    madvise(page, PageBytes(), MADV_DONTFORK);
-    if (syscall(SYS_mlock, page, PageBytes()) != 0) return Fail(ErrnoError(errno, "locking a page of the loop device"));
-  }
+  if (!kept) return made;
+  Descriptor device(fcntl(made->device_.get(), F_DUPFD_CLOEXEC, 0));
+  Descriptor space(fcntl(made->namespace_.get(), F_DUPFD_CLOEXEC, 0));
+  if (!device || !space || !MakeWritable(device)) return Fail(ErrnoError(errno, "the loop device"));
+  for (Descriptor* one : {&fuse, &memory, &device, &space}) kept->push_back(std::move(*one));
   return made;
 }
 
-SyncDevice::~SyncDevice() {
-  shutdown(here_.get(), SHUT_WR);  // from now on, writes to the device complete without waiting for EndWrite
-  for (void* page : pages_) {
+Result<std::unique_ptr<SyncDevice>> SyncDevice::Adopt(std::span<Descriptor> kept) {
+  const Descriptor fuse = std::move(kept[kKeptFuse]), memory = std::move(kept[kKeptMemory]);
+  auto adopted = std::make_unique<SyncDevice>();
+  TRY(adopted->Start(fuse, memory));
+  adopted->device_ = std::move(kept[kKeptDevice]);
+  return adopted;
+}
+
+std::string SyncDevice::number() const {
+  struct stat st {};
+  fstat(device_.get(), &st);
+  return fmt::format("{}:{}", major(st.st_rdev), minor(st.st_rdev));
+}
+
+void SyncDevice::Release() {
+  if (!device_) return;
+  shared_->released = true;
+  shutdown(here_.get(), SHUT_WR);
+  for (void* page : locked_) {
     if (page) munmap(page, PageBytes());
   }
+  // A mount that outlives this process would write a dirty page later, and the kernel would log that as an I/O error.
+  sync_file_range(device_.get(), 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
+  device_ = Descriptor();
 }
 
 Status SyncDevice::Dirty() {
   const std::vector<char> page(PageBytes());
-  const off_t offset = static_cast<off_t>(turn_ % pages_.size()) * kPagesApart;
+  const size_t which = turn_ % locked_.size();
+  const off_t offset = static_cast<off_t>(first_page_ + which) * kPagesApart;
   const auto write = [&] { return pwrite(device_.get(), page.data(), page.size(), offset) > 0; };
-  // If the write fails, clear the read-only flag: `blockdev --setro` persists from the device's previous user.
-  const int read_only = 0;
-  if (!write() && (ioctl(device_.get(), BLKROSET, &read_only) != 0 || !write()))
-    return Fail(ErrnoError(errno, "writing to the loop device"));
+  if (!write() && !(MakeWritable(device_) && write())) return Fail(ErrnoError(errno, "writing to the loop device"));
   ++turn_;
+  if (locked_[which]) return {};
+  // The page is in memory now, so locking it needs no read.
+  void* const mapped = mmap(nullptr, PageBytes(), PROT_READ, MAP_SHARED, device_.get(), offset);
+  if (mapped == MAP_FAILED) return Fail(ErrnoError(errno, "mapping the loop device"));
+  locked_[which] = mapped;
+  madvise(mapped, PageBytes(), MADV_RANDOM);
+  madvise(mapped, PageBytes(), MADV_DONTFORK);
+  if (syscall(SYS_mlock, mapped, PageBytes()) != 0) return Fail(ErrnoError(errno, "locking a page of the loop device"));
   return {};
 }
 
-bool SyncDevice::TakeWrite() {
-  char byte = 0;
-  return recv(here_.get(), &byte, 1, MSG_DONTWAIT) == 1;
+SyncDevice::Write SyncDevice::TakeWrite() {
+  uint8_t page = 0;
+  if (recv(here_.get(), &page, 1, MSG_DONTWAIT) != 1 || !device_) return Write::kNone;
+  return page == first_page_ || page == first_page_ + 1 ? Write::kOwn : Write::kInherited;
 }
 
-void SyncDevice::EndWrite() { send(here_.get(), "", 1, MSG_NOSIGNAL); }
+void SyncDevice::EndWrite(bool succeeded) { send(here_.get(), &succeeded, 1, MSG_NOSIGNAL); }
+
+// Waiting for the writeback of any range takes the device's error (file_fdatawait_range() in Linux's mm/filemap.c). The
+// first page is never written.
+void SyncDevice::ForgetFailures() { sync_file_range(device_.get(), 0, PageBytes(), SYNC_FILE_RANGE_WAIT_BEFORE); }
 
 }  // namespace shoal::fuse

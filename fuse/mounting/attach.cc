@@ -2,11 +2,14 @@
 
 #include <fcntl.h>
 #include <linux/openat2.h>
+#include <poll.h>
 #include <sched.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 
 #include <cerrno>
+#include <filesystem>
 #include <thread>
 
 #include "common/base/fault_point.h"
@@ -105,12 +108,11 @@ Result<Descriptor> PartOf(const Descriptor& whole, Place place, bool is_copy, co
   return part;
 }
 
-}  // namespace
+using Settings = std::vector<std::pair<std::string, std::string>>;
 
-Result<Descriptor> MountFuse(int fuse, std::vector<std::pair<std::string, std::string>> settings, unsigned attributes) {
-  const Descriptor context(fsopen("fuse", FSOPEN_CLOEXEC));
+Result<Descriptor> MountNew(const char* type, const Settings& settings, unsigned attributes) {
+  const Descriptor context(fsopen(type, FSOPEN_CLOEXEC));
   if (!context) return Fail(ErrnoError(errno, "fsopen"));
-  settings.insert(settings.end(), {{"fd", std::to_string(fuse)}, {"user_id", "0"}, {"group_id", "0"}});
   for (const auto& [key, value] : settings) {
     const bool flag = value.empty();
     if (fsconfig(context.get(), flag ? FSCONFIG_SET_FLAG : FSCONFIG_SET_STRING, key.c_str(),
@@ -124,18 +126,59 @@ Result<Descriptor> MountFuse(int fuse, std::vector<std::pair<std::string, std::s
   return mount;
 }
 
-Result<Descriptor> MakeMount(int fuse, const MountOptions& options) {
-  std::vector<std::pair<std::string, std::string>> settings = {{"source", SourceText(options).substr(0, kMaxSource)},
-                                                               {"subtype", "shoal"},
-                                                               {"rootmode", "40000"},
-                                                               {"default_permissions", ""}};
+Settings WithConnection(int fuse, Settings settings) {
+  settings.insert(settings.end(), {{"fd", std::to_string(fuse)}, {"user_id", "0"}, {"group_id", "0"}});
+  return settings;
+}
+
+// The source of a mount on a block device is a path to that device. It should name the cluster, and systemd should not
+// tie the mount to a device in /dev. So this gives the calling thread a working directory of its own, in which `source`
+// is such a path, and returns the path.
+Result<std::string> NameDevice(dev_t device, const std::string& source) {
+  TRY_ASSIGN(const Descriptor scratch, MountNew("tmpfs", {}, 0));
+  if (unshare(CLONE_FS) != 0 || fchdir(scratch.get()) != 0) return Fail(ErrnoError(errno, "a working directory"));
+  for (const std::string& path : {BlockSource(source), std::string("none")}) {
+    std::error_code ignore;
+    std::filesystem::create_directories(std::filesystem::path(path).parent_path(), ignore);
+    if (mknod(path.c_str(), S_IFBLK | 0600, device) == 0) return path;
+  }
+  return Fail(ErrnoError(errno, "a node for the loop device"));
+}
+
+Result<Descriptor> MountOnDevice(int fuse, dev_t device, const std::string& source, Settings settings,
+                                 unsigned attributes) {
+  TRY_ASSIGN(const std::string path, NameDevice(device, source));
+  settings.insert(settings.end(), {{"source", path}, {"blksize", std::to_string(sysconf(_SC_PAGESIZE))}});
+  TRY_ASSIGN(Descriptor mount, MountNew("fuseblk", WithConnection(fuse, std::move(settings)), attributes));
+  // Once the file system has ended, the device may be another's.
+  if (pollfd connection{fuse, 0, 0}; poll(&connection, 1, 0) != 0) return Fail(ErrorCode::kIo, "the mount has ended");
+  return mount;
+}
+
+}  // namespace
+
+Result<Descriptor> MountFuse(int fuse, Settings settings, unsigned attributes) {
+  return MountNew("fuse", WithConnection(fuse, std::move(settings)), attributes);
+}
+
+Result<Descriptor> MakeMount(int fuse, const std::string& device, const MountOptions& options) {
+  const std::string source = SourceText(options).substr(0, kMaxSource);
+  Settings settings = {{"subtype", "shoal"}, {"rootmode", "40000"}, {"default_permissions", ""}};
   if (options.allow_other.value_or(true)) settings.emplace_back("allow_other", "");
+  if (const dev_t number = ParseDevice(device); major(number) != 0) {
+    Result<Descriptor> mount;
+    std::thread([&] { mount = MountOnDevice(fuse, number, source, settings, AttributesOf(options)); }).join();
+    return mount;
+  }
+  settings.emplace_back("source", source);
   return MountFuse(fuse, std::move(settings), AttributesOf(options));
 }
 
-bool NeedsCopy(int fuse, const MountOptions& options) {
-  const Result<Descriptor> second = MakeMount(fuse, options);
-  return LEFT_OUT("mount:second") || (!second && second.error().code == ErrorCode::kInvalidArgument);
+bool NeedsCopy(int fuse, const std::string& device, const MountOptions& options) {
+  if (LEFT_OUT("mount:second")) return true;
+  if (major(ParseDevice(device)) != 0) return false;
+  const Result<Descriptor> second = MakeMount(fuse, device, options);
+  return !second && second.error().code == ErrorCode::kInvalidArgument;
 }
 
 Descriptor CopyMountOf(const std::string& device) {
@@ -153,17 +196,21 @@ Result<std::string> DeviceOf(const Descriptor& mount) {
   return DeviceOf(st);
 }
 
+Status MoveMount(const Descriptor& mount, const std::string& mountpoint) {
+  if (move_mount(mount.get(), "", AT_FDCWD, mountpoint.c_str(), MOVE_MOUNT_F_EMPTY_PATH) == 0) return {};
+  return Fail(ErrnoError(errno, "mount point " + mountpoint));
+}
+
 Status Attach(Attachment attachment, const MountOptions& options) {
   const bool is_copy = IsDirectory(attachment.descriptor);
   Result<Descriptor> mount =
-      is_copy ? std::move(attachment.descriptor) : MakeMount(attachment.descriptor.get(), options);
+      is_copy ? std::move(attachment.descriptor) : MakeMount(attachment.descriptor.get(), attachment.device, options);
   // Close /dev/fuse first. While this process has it open, the calls below would hang if the FUSE server process died.
   attachment.descriptor = Descriptor();
   const bool is_whole = !is_copy && attachment.place == Place::kBelowRoot && options.subdir.empty();
   if (mount && !is_whole) mount = PartOf(*mount, attachment.place, is_copy, options);
   if (!mount) return Fail(std::move(mount).error());
-  if (move_mount(mount->get(), "", AT_FDCWD, options.mountpoint.c_str(), MOVE_MOUNT_F_EMPTY_PATH) == 0) return {};
-  return Fail(ErrnoError(errno, "mount point " + options.mountpoint));
+  return MoveMount(*mount, options.mountpoint);
 }
 
 }  // namespace shoal::fuse

@@ -2,7 +2,8 @@
 //
 // Any process that has a file system's /dev/fuse descriptor can make another mount of it (fuse_get_tree() in Linux's
 // fs/fuse/inode.c, since 5.15). The mounts share one st_dev and one cache, but each has its own source and flags. On
-// older kernels an existing mount is copied instead, and the copy keeps its source.
+// older kernels an existing mount is copied instead, and the copy keeps its source. A file system of type fuseblk is
+// found by its block device, on any kernel.
 #pragma once
 
 #include <string>
@@ -35,21 +36,27 @@ enum class Place : char {
 struct Attachment {
   Descriptor descriptor;  // /dev/fuse, or a detached mount; empty if the serving process has mounted by itself
   Place place = Place::kTop;
+  std::string device;  // of the file system
 };
 
 // Returns a detached mount of the FUSE connection `fuse`, which disappears if it is closed unattached. The first mount
 // creates the file system, which lives as long as any mount of it. In `settings`, an empty value sets a flag.
 // `attributes` are as for fsmount(2).
 Result<Descriptor> MountFuse(int fuse, std::vector<std::pair<std::string, std::string>> settings, unsigned attributes);
-// Returns a detached mount of `fuse` with Shoal's settings from `options`. Fails with kIo if the file system has ended.
-Result<Descriptor> MakeMount(int fuse, const MountOptions& options);
+// Returns a detached mount of `fuse` with Shoal's settings from `options`. If `device` is a block device, the mount is
+// on that. Fails with kIo if the file system has ended.
+//
+// Closing the last mount on a block device waits for the FUSE server, so the server's event loop must not do that.
+Result<Descriptor> MakeMount(int fuse, const std::string& device, const MountOptions& options);
 // Returns whether the kernel refuses a second mount from `fuse`, so that an existing mount must be copied. Requires
 // that `fuse` is mounted already.
-bool NeedsCopy(int fuse, const MountOptions& options);
+bool NeedsCopy(int fuse, const std::string& device, const MountOptions& options);
 // Returns a detached copy of some mount of `device`, or an empty Descriptor if none can be reached.
 Descriptor CopyMountOf(const std::string& device);
 // Returns the mount's device as "MAJOR:MINOR", as in the mount table. It sends no request to the file system.
 Result<std::string> DeviceOf(const Descriptor& mount);
+// Attaches a detached mount at `mountpoint`.
+Status MoveMount(const Descriptor& mount, const std::string& mountpoint);
 // Mounts `attachment` at options.mountpoint. May block until the process that serves the file system answers.
 Status Attach(Attachment attachment, const MountOptions& options);
 

@@ -3,10 +3,12 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 #include <climits>
 #include <cstdlib>
 #include <cstring>
@@ -49,9 +51,22 @@ std::string DeviceOf(const struct statx& file) {
   return std::to_string(file.stx_dev_major) + ":" + std::to_string(file.stx_dev_minor);
 }
 
+dev_t ParseDevice(const std::string& device) {
+  unsigned high = 0, low = 0;
+  const char* const end = device.data() + device.size();
+  const char* const colon = std::from_chars(device.data(), end, high).ptr;
+  if (colon != end) std::from_chars(colon + 1, end, low);
+  return makedev(high, low);
+}
+
+// See fuse_bdi_init() in Linux's fs/fuse/inode.c.
+std::string BdiPath(const std::string& device) {
+  return "/sys/class/bdi/" + device + (major(ParseDevice(device)) == 0 ? "" : "-fuseblk");
+}
+
 // The file system's entry there goes with its last mount (generic_shutdown_super() in Linux's fs/super.c).
 FileSystemWatch::FileSystemWatch(const std::string& device)
-    : path_("/sys/class/bdi/" + device), entry_(open(path_.c_str(), O_PATH | O_CLOEXEC)) {}
+    : path_(BdiPath(device)), entry_(open(path_.c_str(), O_PATH | O_CLOEXEC)) {}
 
 bool FileSystemWatch::IsMounted() const {
   struct stat held {
@@ -97,7 +112,9 @@ Status TakeMountAway(const std::string& mountpoint, bool lazy) {
 }
 
 Descriptor OpenConnectionFile(const std::string& device, const std::string& which, int access) {
-  const std::string name = device.substr(device.find(':') + 1) + "/" + which;
+  constexpr int kMinorBits = 20;  // the directory has the kernel's own encoding of the number (include/linux/kdev_t.h)
+  const dev_t number = ParseDevice(device);
+  const std::string name = std::to_string(major(number) << kMinorBits | minor(number)) + "/" + which;
   Descriptor file(open(("/sys/fs/fuse/connections/" + name).c_str(), access | O_CLOEXEC));
   if (file) return file;
   const Descriptor context(fsopen("fusectl", FSOPEN_CLOEXEC));

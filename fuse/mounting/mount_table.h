@@ -18,6 +18,11 @@ Result<MountEntry> FindShoalMount(const std::string& path);
 // The device number of a file, as MountEntry has it.
 std::string DeviceOf(const struct statx& file);
 
+// Splits "MAJOR:MINOR". Only a file system that is mounted on a block device has a major number other than 0.
+dev_t ParseDevice(const std::string& device);
+// The directory in /sys of a FUSE file system's backing device info, which has its settings for read-ahead.
+std::string BdiPath(const std::string& device);
+
 // Whether any mount namespace still has a mount of a file system. One that was made as a copy of this one (by
 // `ip netns exec`, for instance) may keep the mount when it is taken away here. It is not deceived by a later file
 // system that gets the same device number.

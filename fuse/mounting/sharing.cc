@@ -12,7 +12,6 @@
 #include "common/rpc/rpc.h"
 #include "fuse/base/channel.h"
 #include "fuse/base/control.h"
-#include "fuse/mounting/mount_table.h"
 
 namespace shoal::fuse {
 namespace {
@@ -22,27 +21,14 @@ constexpr Duration kTakeAgain = 200ms;
 
 }  // namespace
 
-std::string WhyNotShared(const MountOptions& options, bool has_client_key) {
+std::string WhyNotShared(const MountOptions& options) {
   if (geteuid() != 0) return "it is not root's";
-  if (has_client_key) return "it has a client key";
   if (options.foreground || !options.pid_file.empty()) return "it has -f or a pid file";
   if (options.stable_inodes) return "it has stable_inodes";
   return options.share ? options.why_not_shared : "it has nosharecache";
 }
 
-std::string WarningOfUnshared(const std::string& cluster, const std::string& device, const std::string& mountpoint,
-                              const std::string& why) {
-  for (const MountEntry& other : ReadMountTable()) {
-    if (!other.is_shoal() || other.device == device || !ServesCluster(other.device, cluster)) continue;
-    return fmt::format(
-        "{} shares no process with {}, as {}. Never copy or move a file from one to the same file in the other: that "
-        "destroys it.",
-        mountpoint, other.mountpoint, why.empty() ? "their keys, options or versions differ" : why);
-  }
-  return {};
-}
-
-std::string SharingName(const std::string& cluster, const MountOptions& options) {
+std::string SharingName(const std::string& cluster, const std::string& identity, const MountOptions& options) {
   std::error_code ignore;
   const std::string names = std::filesystem::read_symlink("/proc/self/ns/mnt", ignore);
   const std::string common = fmt::format(
@@ -51,7 +37,7 @@ std::string SharingName(const std::string& cluster, const MountOptions& options)
       options.attr_timeout_seconds, options.entry_timeout_seconds, options.negative_timeout_seconds,
       options.read_ahead_kib, options.threads, options.log_level, options.log_file, options.http);
   const std::string cache = options.cache.empty() ? "" : fmt::format("\n{} {}", options.cache_size, options.cache);
-  return fmt::format("shoal/mounts/{}/{:016x}", cluster, Checksum(common + cache));
+  return fmt::format("shoal/mounts/{}/{:016x}", cluster, Checksum(common + cache + identity));
 }
 
 Sharing::Sharing(EventLoop& loop, std::string name, Duration timeout)

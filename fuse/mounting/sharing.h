@@ -13,14 +13,11 @@
 namespace shoal::fuse {
 
 // Returns why this mount can't share a process with other mounts, or "" if it can.
-std::string WhyNotShared(const MountOptions& options, bool has_client_key);
-// Returns a warning for the user if a separate process serves another mount of the cluster on this machine, else "".
-// `why` is the result of WhyNotShared.
-std::string WarningOfUnshared(const std::string& cluster, const std::string& device, const std::string& mountpoint,
-                              const std::string& why);
+std::string WhyNotShared(const MountOptions& options);
 // Returns a socket name that is equal for mounts that can share a process: those with the same cluster UUID, mount
-// namespace, program version and options, except the options that are per mount (attach.h).
-std::string SharingName(const std::string& cluster, const MountOptions& options);
+// namespace, program version and options, except the options that are per mount (attach.h). They must also have the
+// same client key, whose ClusterKey::identity is `identity`, or none.
+std::string SharingName(const std::string& cluster, const std::string& identity, const MountOptions& options);
 
 // What a process that shares its FUSE file system tells a new mount about it.
 struct SharedFacts {

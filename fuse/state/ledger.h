@@ -49,7 +49,7 @@ struct MountFacts {
 };
 
 // The indices of the descriptors that one worker process of a mount passes to the next (HandoverFds in base/channel.h),
-// and the number of those descriptors.
+// and the number of those that every mount has.
 inline constexpr size_t kFuseIndex = 0, kJournalIndex = 1, kLedgerIndex = 2, kHandoverFds = 3;
 // Returns the mount's settings from the shared memory at fds[kLedgerIndex]. Only reads, so the mount's worker process
 // may still be running. Fails with kNotSupported if this program can't take that mount over.

@@ -56,7 +56,7 @@ def with_client_key(shoal: str, cluster: Path, options: argparse.Namespace) -> i
     with open(os.open(key, os.O_WRONLY | os.O_CREAT, 0o600), "w") as f:
         subprocess.run([shoal, "key", "client", os.path.basename(own), *config], check=True, stdout=f)
     os.mkdir(mount)
-    subprocess.run([shoal, "mount", *config, "--key", key, mount], check=True)
+    subprocess.run([shoal, "mount", "-onosharecache", *config, "--key", key, mount], check=True)
     try:
         folders = {"client key": os.path.join(mount, "client-key"), "own key": os.path.join(cluster, "mnt", "bench")}
         os.mkdir(folders["client key"])

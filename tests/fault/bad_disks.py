@@ -220,7 +220,7 @@ class BadDisks(unittest.TestCase):
         key.touch(0o600)
         key.write_text(self.shoal("key", "client", "brief", "--until", "55s"))
         other.mkdir()
-        self.shoal("mount", other, "--key", key, "-o", f"log={self.own}/other.log")
+        self.shoal("mount", other, "--key", key, "-o", f"nosharecache,log={self.own}/other.log")
         self.stack.callback(run, "umount", "--lazy", other)
         data = random.Random(1).randbytes(100)
         with open(other / "file", "wb", buffering=0) as file:

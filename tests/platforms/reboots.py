@@ -67,14 +67,14 @@ def check_control_groups(guest: Guest) -> None:
     guest.run(f"loginctl terminate-session {session} || true; touch /mnt/hand/alive")
 
     step("a service that supervises a mount keeps it")
-    guest.run("systemd-run --unit forks -p Type=forking shoal mount /mnt/job; touch /mnt/job/alive")
+    guest.run("systemd-run --unit forks -p Type=forking shoal mount -o nosharecache /mnt/job; touch /mnt/job/alive")
     guest.run("systemctl stop forks; ! mountpoint -q /mnt/job || exit 1; touch /mnt/shoal/alive")
 
     step("one that would stay active without it does not")
     guest.run("systemd-run --unit stays -p Type=forking -r shoal mount /mnt/job; systemctl stop stays; umount /mnt/job")
 
     step("a pid file is free when shoal umount returns")
-    again = "shoal mount --pid-file /run/job.pid /mnt/job; shoal umount /mnt/job; test ! -e /run/job.pid"
+    again = "shoal mount -o nosharecache,pid_file=/run/job.pid /mnt/job; shoal umount /mnt/job; test ! -e /run/job.pid"
     guest.run(f"for i in 1 2 3; do {again}; done")
 
 
@@ -186,7 +186,7 @@ def try_client(guest: Guest, work: pathlib.Path, programs: pathlib.Path) -> None
             example=/usr/share/doc/shoal-client/examples/mnt-shoal.mount
             sed s/127.0.0.1/10.0.0.1/ $example > /etc/systemd/system/mnt-shoal.mount
             echo '10.0.0.1:/part /mnt/part fuse.shoal _netdev,nofail,x-systemd.mount-timeout=infinity' >> /etc/fstab
-            echo '10.0.0.1:/ /mnt/auto fuse.shoal _netdev,x-systemd.automount,key=/root/client.key' >> /etc/fstab
+            echo '10.0.0.1:/ /mnt/auto fuse.shoal _netdev,x-systemd.automount,nosharecache,key=/root/client.key' >> /etc/fstab
             systemctl daemon-reload; systemctl enable --now mnt-shoal.mount
             systemctl start mnt-part.mount mnt-auto.automount""")
         copies = "cp data /mnt/shoal/two; cp data /mnt/part/three; head -c 5M data > /mnt/auto/four"

@@ -140,7 +140,7 @@ class Site(Cluster, contextlib.ExitStack):
         at = self.top / f"mount-{self.mounts}"
         at.mkdir()
         files = [f"--pid-file={self.folder}/run/{at.name}.pid", f"--log-file={self.folder}/log/{at.name}.log"]
-        line = [(programs or self.programs) / "shoal", "mount", *([source] if source else []), at, *files, *flags]
+        line = [(programs or self.programs) / "shoal", "mount", *([source] if source else []), at, "-onosharecache", *files, *flags]
         subprocess.run(list(map(str, line)), env=self.environment | environment, check=True)
         self.callback(self.kill, at.name)
         self.callback(subprocess.run, ["fusermount3", "-uzq", str(at)])

@@ -49,7 +49,7 @@ void Declare(Options& options, ClientSettings& settings, MountArguments& mount) 
   options.CommandLineOnly(false);
   options.List("meta", &settings.meta, kMetaHelp, "HOST:PORT");
   options.Text("key", &settings.key, "File with the cluster's secret key", "FILE");
-  options.Time("timeout", &mount.timeout, "How long operations wait for a metaserver that is down before they fail");
+  options.Time("timeout", &mount.timeout, "How long calls wait for servers that are down before they fail");
   options.Text("log-file", &mount.log_file,
                "Log file (default: /var/log/shoal/mount-DIR.log; for ordinary users under ~/.local/state/shoal)",
                "FILE");
@@ -69,7 +69,7 @@ void Declare(Options& options, ClientSettings& settings, MountArguments& mount) 
       "  dirsync                Every change to a directory waits for the metaserver's disk\n"
       "  flush_on_close         close waits until the servers have the data; the default for users and in containers\n"
       "  noflush_on_close       close waits only with flush_on_close; a job that does not unmount may lose files\n"
-      "  nosharecache           Do not share a process with other mounts\n"
+      "  nosharecache           Get a separate process, even if another mount shows the same files\n"
       "  stable_inodes          For backups of .snapshots/NAME: show the same inode numbers for every snapshot\n"
       "  cache_root_acl         Save other users a request for each absolute path; for root, without -f\n"
       "  timeout=TIME           As --timeout; likewise config=FILE, key=FILE and pid_file=FILE\n"
@@ -211,7 +211,7 @@ int UpgradeMounts(Command& command, const Arguments& arguments, const MountArgum
   std::vector<MountEntry> mounts = fuse::UpgradableMounts();
   if (!given.places.empty()) {
     Result<MountEntry> one = fuse::FindShoalMount(given.places[0]);
-    if (!one) return command.Fail(one.error(), "to list the mounts, run: mount -t fuse.shoal");
+    if (!one) return command.Fail(one.error(), "to list the mounts, run: findmnt -t fuse.shoal,fuseblk.shoal");
     mounts = {std::move(*one)};
   }
   auto rows = nlohmann::ordered_json::array();

@@ -22,7 +22,7 @@ int RunUmount(const Arguments& arguments) {
   if (auto exit = command.Parse(arguments)) return *exit;
   path = AbsolutePath(path);
   if (Status status = fuse::Unmount(path, options); !status) {
-    std::string next = "to list the mounts, run: mount -t fuse.shoal";
+    std::string next = "to list the mounts, run: findmnt -t fuse.shoal,fuseblk.shoal";
     if (status.error().code == ErrorCode::kBusy)
       next = "stop those programs, or detach the mount: shoal umount --force " + Quoted(path);
     if (status.error().code == ErrorCode::kIo)

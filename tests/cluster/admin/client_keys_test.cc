@@ -93,7 +93,7 @@ TEST_F(ClientKeys, AnOrdinaryUserListsCopiesAndMounts) {
   ExpectSays(AsUser("shoal ls shoal:/"), 0, "home");
   ExpectSays(AsUser("SHOAL_KEY=other.key shoal ls shoal:/"), 3, "other.key");
   ExpectSays(AsUser("echo hello > f && shoal cp f shoal:/home/f && shoal cat shoal:/home/f"), 0, "hello");
-  ExpectSays(AsUser("mkdir m && shoal mount m && cat m/home/f"), 0, "hello");
+  ExpectSays(AsUser("mkdir m && shoal mount -o nosharecache m && cat m/home/f"), 0, "hello");
   // A file that the user creates must belong to the local uid in the user's mount, and to the key's uid in the cluster.
   EXPECT_EQ(AsUser("cp f m/home/g && test -O m/home/g && chmod 600 m/home/g && cat m/home/g").out, "hello\n");
   struct stat st {};
@@ -130,11 +130,12 @@ TEST_F(ClientKeys, AMountThatMayNotOpenTheDeviceSaysWhatHelps) {
   GiveKey({"alice"});
   ASSERT_EQ(AsUser("mkdir m").exit, 0);
   const std::string user = std::to_string(kLocal);
-  const Outcome refused = RunProgram(
-      {"unshare", "-m", "sh", "-c",
-       "touch closed && chmod 600 closed && mount --bind closed /dev/fuse && exec setpriv --reuid " + user +
-           " --regid " + user + " --clear-groups env -i HOME=$PWD PATH=$PWD/bin:/usr/bin:/bin shoal mount m"},
-      Milliseconds(60000), home_.path());
+  const Outcome refused =
+      RunProgram({"unshare", "-m", "sh", "-c",
+                  "touch closed && chmod 600 closed && mount --bind closed /dev/fuse && exec setpriv --reuid " + user +
+                      " --regid " + user +
+                      " --clear-groups env -i HOME=$PWD PATH=$PWD/bin:/usr/bin:/bin shoal mount -o nosharecache m"},
+                 Milliseconds(60000), home_.path());
   ExpectSays(refused, 1, "this user can't open /dev/fuse; its mode should be 0666\n  next: as root: chmod 666 /dev/");
 }
 
@@ -148,7 +149,7 @@ TEST_F(ClientKeys, AMountCoversItsOwnFiles) {
   GiveKey({"alice", "--squash", std::to_string(owner_)});
   const Descriptor home(open(home_.path().c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
   const std::string covered = "/proc/self/fd/" + std::to_string(home.get()) + "/";
-  const Outcome mounted = AsUser("shoal mount . -o log=mount.log,pid_file=mount.pid");
+  const Outcome mounted = AsUser("shoal mount . -o nosharecache,log=mount.log,pid_file=mount.pid");
   ASSERT_EQ(mounted.exit, 0) << mounted.Text();
   // The upgraded mount process must also keep access to the hidden key file and log.
   const Outcome upgraded = cluster_->Shoal({"mount", "--upgrade", home_.path()});
@@ -169,7 +170,7 @@ TEST_F(ClientKeys, TheClustersKeyIsChangedInThreeSteps) {
   GiveKey({"laptop"});
   EXPECT_NE(said_.find("Whoever has it may act as any user, root included."), std::string::npos) << said_;
   const std::string before = ReadFile(cluster_->dir() + "/cluster.key");
-  ASSERT_EQ(AsUser("mkdir m && shoal mount m").exit, 0);
+  ASSERT_EQ(AsUser("mkdir m && shoal mount -o nosharecache m").exit, 0);
   std::ofstream(cluster_->Path("f")) << "hello";
 
   ExpectSays(cluster_->Shoal({"key", "use"}), 1, "has no other key");
@@ -184,7 +185,7 @@ TEST_F(ClientKeys, TheClustersKeyIsChangedInThreeSteps) {
   ExpectSays(cluster_->Shoal({"key", "drop"}), 1,
              "these still use the old key: clients with the key 'laptop'\n"
              "  next: bring the new key file of 'laptop' to its client\n");
-  ASSERT_EQ(AsUser("shoal umount m && shoal mount m").exit, 0);
+  ASSERT_EQ(AsUser("shoal umount m && shoal mount -o nosharecache m").exit, 0);
   auto drop = std::async(std::launch::async, [&] { return cluster_->Shoal({"key", "drop"}); });
   EXPECT_EQ(drop.wait_for(std::chrono::seconds(2)), std::future_status::timeout);
   // While `key drop` waits, make a client key from the old cluster key. It must stop being valid with that key.

@@ -141,7 +141,8 @@ TEST_F(SeeTest, MountsHaveMetricsToo) {
   TempDir own;
   const HeldPort port;
   const std::string where = "127.0.0.1:" + std::to_string(port.number());
-  Outcome mounted = cluster_->Shoal({"mount", own.path(), "-o", "http=" + where + ",log=" + own.path() + ".log"});
+  Outcome mounted =
+      cluster_->Shoal({"mount", own.path(), "-o", "nosharecache,http=" + where + ",log=" + own.path() + ".log"});
   ASSERT_EQ(mounted.exit, 0) << mounted.Text();
   Outcome page =
       Shell("exec 3<>/dev/tcp/127.0.0.1/" + where.substr(10) + "; printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3; cat <&3");

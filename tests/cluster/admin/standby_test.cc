@@ -63,8 +63,8 @@ class Standbys : public testing::Test {
   }
   Outcome MountAgain(const std::string& at, const std::string& meta) const {
     fs::create_directory(at);
-    return RunProgram(
-        {Program("shoal"), "mount", "--key", cluster_->dir() + "/cluster.key", "--pid-file", at + ".pid", meta, at});
+    return RunProgram({Program("shoal"), "mount", "-onosharecache", "--key", cluster_->dir() + "/cluster.key",
+                       "--pid-file", at + ".pid", meta, at});
   }
   std::string AddressOf(const std::string& name) const {
     const json status = cluster_->Json({"meta", "standby", "status"});

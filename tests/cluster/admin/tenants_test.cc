@@ -26,7 +26,7 @@ constexpr const char* kTenantSetUp = R"sh(
   mkdir -p secret m "$ALL"/k8s/{team/volume,neighbour}
   ln -s ..data/key secret/key
   issue --root /k8s/team --manage
-  tenant mount m
+  tenant mount m -o nosharecache
   trap 'admin umount --force m' EXIT
 )sh";
 
@@ -90,7 +90,7 @@ TEST(TenantKeys, ATenantManagesWhatIsBelowItsRoot) {
     fails 'another root' admin quota set m --size 1TB --key "$(dirname "$CONFIG")/cluster.key"
 
     mkdir part
-    tenant mount :/volume part
+    tenant mount :/volume part -o nosharecache
     seen=$(cat part/f; tenant quota show part) || true
     admin umount part
     [[ $seen == one*'1.0 MiB'* ]]

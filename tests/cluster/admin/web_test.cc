@@ -119,7 +119,7 @@ TEST_F(WebTest, ComesThroughTheCommandLine) {
   const std::string hostile = "<img src=x onerror=alert(1)>";
   ASSERT_EQ(Shell("mkdir '" + own_.path() + "/" + hostile + "'").exit, 0);
   // The mount's client is named after this path.
-  Outcome mounted = cluster_->Shoal({"mount", own_.path() + "/" + hostile});
+  Outcome mounted = cluster_->Shoal({"mount", "-onosharecache", own_.path() + "/" + hostile});
   ASSERT_EQ(mounted.exit, 0) << mounted.Text();
   ASSERT_TRUE(AwaitListed("/api/history", "samples", HasTransfers).is_object());
   const uint16_t port = StartWeb("--port 0");

@@ -86,7 +86,7 @@ TEST_F(AreasCli, EveryFormOfAPathLeadsToTheSameFile) {
 
 TEST_F(AreasCli, MountsOfSubdirectories) {
   Ok("mkdir -p 'sub dir/x' \"$OUT/m m\"; echo old > 'sub dir/x/f'; shoal snapshot create . s; shoal trash on .");
-  Ok("shoal mount \":$D/sub dir\" \"$OUT/m m\"");
+  Ok("shoal mount -o nosharecache \":$D/sub dir\" \"$OUT/m m\"");
   Ok("cd \"$OUT/m m\"; rm -r x; shoal undelete x; echo new > x/f; shoal restore x/f --from s; grep old x/f");
   // Renames the mounted directory, and creates a new one under its old name. Emptying the trash through the mount must
   // not touch the new directory's trash, whether or not the mount follows the rename.

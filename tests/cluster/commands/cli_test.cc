@@ -256,7 +256,8 @@ TEST_F(Cli, FsckEndsWithItsSummaryOnTheSameScreen) {
 // private directories. It unmounts its copies of other Shoal mounts, which belong to tests running in parallel, because
 // it would keep their mount processes from exiting.
 std::unique_ptr<Process> CopyMount(const std::string& mount) {
-  const std::string keep = "findmnt -nr -o TARGET -t fuse.shoal | grep -vxF " + mount + " | xargs -r umount -l";
+  const std::string keep =
+      "findmnt -nr -o TARGET -t fuse.shoal,fuseblk.shoal | grep -vxF " + mount + " | xargs -r umount -l";
   auto other =
       Process::Start({"unshare", "--mount", "--propagation", "private", "/bin/bash", "-c", keep + "; exec sleep 1000"});
   const std::string process = "/proc/" + std::to_string(other->pid());

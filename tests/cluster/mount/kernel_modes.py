@@ -21,7 +21,7 @@ from collections.abc import Iterator
 
 from support.cluster_site import Site
 from support.dev_cluster import free_address
-from support.environment import PROGRAMS, needs_root
+from support.environment import needs_root
 
 MODES = ("",) if os.environ.get("SHOAL_KERNEL_MODES") == "own" else ("", "mount:expiry")
 NOBODY = 65534
@@ -48,20 +48,27 @@ class Mounts(unittest.TestCase):
         self.top = self.cluster.top
         self.top.chmod(0o755)
         self.said = ""
+        self.mounts = self.enterContext(contextlib.ExitStack())
+
+    @contextlib.contextmanager
+    def own_mounts(self) -> Iterator[None]:
+        """Unmounts at the end of the block what was mounted in it."""
+        with contextlib.ExitStack() as mounts, unittest.mock.patch.object(self, "mounts", mounts):
+            yield
 
     def mount(self, left_out: str, options: str, source: str = "/") -> pathlib.Path:
         at = pathlib.Path(tempfile.mkdtemp(dir=self.top))
         with unittest.mock.patch.dict(os.environ, SHOAL_TEST_LEAVE_OUT=left_out):
             done = self.cluster.shoal("mount", source, str(at), "-o", f"log={self.top}/log,{options}")
         self.assertEqual(done.returncode, 0, done.stdout)
-        self.addCleanup(self.cluster.shoal, "umount", "--force", str(at))
+        self.mounts.callback(self.cluster.shoal, "umount", "--force", str(at))
         self.said = done.stdout
         return at
 
     def nest(self, directory: pathlib.Path) -> pathlib.Path:
         directory.mkdir(parents=True)
         subprocess.run(["mount", "-t", "tmpfs", "nested", directory], check=True)
-        self.addCleanup(subprocess.call, ["umount", "--quiet", str(directory)])
+        self.mounts.callback(subprocess.call, ["umount", "--quiet", str(directory)])
         (directory / "mark").touch()
         return directory / "mark"
 
@@ -69,7 +76,7 @@ class Mounts(unittest.TestCase):
         for mode in MODES:
             with self.subTest(mode):
                 address = free_address()
-                deep = self.mount(mode, f"http={address},cache_root_acl") / f"deep{mode}/2/3/4/5/6/7/8"
+                deep = self.mount(mode, f"http={address},cache_root_acl,nosharecache") / f"deep{mode}/2/3/4/5/6/7/8"
                 deep.mkdir(parents=True)
                 fewest = sys.maxsize
                 for _ in range(10):  # take the best round, since cached names time out in some
@@ -116,7 +123,7 @@ class Mounts(unittest.TestCase):
         (self.mount("", "nosharecache") / "x/shoal").mkdir(parents=True)
         wanted = (("ro", "/x"), ("rw", "/"), ("noexec", "/x/shoal"))
         for number, (left_out, first) in enumerate(itertools.product(("", "mount:second"), ("rw", "cache_root_acl"))):
-            with self.subTest(left_out=left_out, first=first):
+            with self.subTest(left_out=left_out, first=first), self.own_mounts():
                 part, whole, other = (
                     self.mount(left_out, f"timeout={60 + number},{first},{flag}", source) for flag, source in wanted
                 )
@@ -132,7 +139,7 @@ class Mounts(unittest.TestCase):
         rival = self.mount("", "nosharecache")
         (rival / "part").mkdir()
         for source, options in (("/", "cache_root_acl"), ("/part", "timeout=99")):
-            with self.subTest(source), concurrent.futures.ThreadPoolExecutor() as pool:
+            with self.subTest(source), self.own_mounts(), concurrent.futures.ThreadPoolExecutor() as pool:
                 first, other = self.mount("", options, source), rival / source[1:]
                 for name in map(str, range(20)):
                     (first / name / "cached").mkdir(parents=True)
@@ -148,19 +155,40 @@ class Mounts(unittest.TestCase):
         done = self.cluster.shoal("mount", "/missing", str(at), "-o", f"log={self.top}/log,cache_root_acl")
         self.assertEqual((done.returncode, done.stdout.count("cache_root_acl is ignored")), (1, 1), done.stdout)
 
-    def test_a_mount_that_cannot_share_says_so(self) -> None:
-        first = self.mount("", "rw")
-        self.mount("", "ro")
-        self.assertEqual(self.said, "")
-        subprocess.run(
-            [PROGRAMS / "shoal", "key", "client", "guest", "--config", self.cluster.folder / "shoal.conf"],
-            stdout=self.enterContext(open(self.top / "key", "w")),
-            stderr=subprocess.DEVNULL,
-            check=True,
-        )
-        (self.top / "key").chmod(0o600)
-        for options, why in ((f"key={self.top}/key", "it has a client key"), ("sync", "options")):
-            at = self.mount("", options)
-            self.assertRegex(self.said, f"{at} shares no process with {first}, as .*{why}")
+    def make_key(self, name: str, *rights: str) -> str:
+        (key := self.top / name).touch(0o600)
+        key.write_text(self.cluster.run("key", "client", name, *rights))
+        return f"key={key}"
+
+    def refusal(self, options: str, source: str = "/") -> str:
+        at = tempfile.mkdtemp(dir=self.top)
+        done = self.cluster.shoal("mount", source, at, "-o", f"log={self.top}/log,{options}")
+        self.addCleanup(self.cluster.shoal, "umount", "--force", at)
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertFalse(os.path.ismount(at))
+        return str(done.stdout)
+
+    def test_two_processes_do_not_show_the_same_files(self) -> None:
+        self.cluster.run("mkdir", "-p", "shoal:/a/below", "shoal:/ab")
+        self.cluster.run("snapshot", "create", "shoal:/a", "then")
+        first = self.mount("", "rw", "/a")
+        self.mount("", "ro", "/a")
+        for source in ("/", "/a", "/a/below"):
+            self.assertRegex(self.refusal("sync", source), f"the mount at {first}, as .*options.*-o nosharecache")
+        self.assertIn("pid file", self.refusal(f"ro,pid_file={self.top}/pid"))
+        self.mount("", "sync", "/ab")
+        self.assertIn("nosharecache", self.refusal("rw", "/ab"))  # it would join the first process
+        self.mount("", "dirsync", "/a/.snapshots/then")
         self.mount("", "nosharecache")
-        self.assertEqual(self.said, "")
+        self.mount("", "rw", "/a/below")
+
+    def test_mounts_with_one_client_key_share_a_process(self) -> None:
+        self.cluster.run("mkdir", "-p", "shoal:/one/below", "shoal:/other")
+        key = self.make_key("one", "--root", "/one")
+        first, second = self.mount("", key), self.mount("", key, "/below")
+        self.assertTrue(second.samefile(first / "below"))
+        self.cluster.run("mount", "--upgrade", first)
+        self.assertEqual(os.listdir(first), ["below"])
+        self.mount("", self.make_key("other", "--root", "/other"))
+        self.assertIn("keys", self.refusal(self.make_key("same", "--root", "/one")))
+        self.assertIn("keys", self.refusal("rw"))

@@ -31,8 +31,8 @@ class Installed(unittest.TestCase):
         self.top.chmod(0o755)
         for folder in ("etc/shoal", "sbin", "home/at", "a", "b"):
             (self.top / folder).mkdir(parents=True)
-        for program in ("shoal", "mount.fuse.shoal", "umount.fuse.shoal"):
-            shutil.copy(PROGRAMS / program, self.top / "sbin", follow_symlinks=False)
+        for program in (PROGRAMS / "shoal", *PROGRAMS.glob("*mount.fuse*.shoal")):
+            shutil.copy(program, self.top / "sbin", follow_symlinks=False)
         shutil.copy(self.cluster.folder / "cluster.key", self.top / "etc/shoal")
         users = pathlib.Path("/etc/passwd").read_text()
         (self.top / "etc/passwd").write_text(f"alice:x:54321:65534::{self.top}/home:/bin/sh\n{users}")
@@ -68,6 +68,14 @@ class Installed(unittest.TestCase):
         self.shell("mount a; alice umount a; ! mountpoint a")
         self.fstab("a", f"log={self.top}/log")
         self.shell("mount a; ! alice umount a && mountpoint a")
+
+    def test_mount_a_mounts_once_and_umount_finds_its_helper(self) -> None:
+        (self.top / "etc/fstab").write_text(f"{self.source} {self.top}/a fuse.shoal log={self.top}/log\n")
+        said = self.shell("""
+            mount -a; mount -a; findmnt -nro FSTYPE,SOURCE "$PWD/a"
+            mount -o remount,ro "$PWD/a"; ! touch a/file 2>/dev/null || false
+            LIBMOUNT_DEBUG=cxt umount a 2>debug; grep -q 'umount.fuseblk.shoal.* found' debug; ! mountpoint -q a""")
+        self.assertEqual([line for line in said.splitlines() if "already" not in line], [f"fuseblk.shoal {self.source[:-1]}"])
 
     def test_umount_f_spares_other_mounts_whatever_the_name(self) -> None:
         self.shell(r"""

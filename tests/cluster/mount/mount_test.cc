@@ -47,7 +47,7 @@ class Mount : public testing::Test {
     EXPECT_NE(access((cluster_->dir() + "/run/mount.pid").c_str(), F_OK), 0);
   }
   Outcome Mnt(std::vector<std::string> words) {
-    words.insert(words.begin(), {"mount", "--config", cluster_->config()});
+    words.insert(words.begin(), {"mount", "-onosharecache", "--config", cluster_->config()});
     return cluster_->Shoal(words);
   }
   // From here on the mount asks before it answers: it answers changes by itself while it has heard of the metaserver
@@ -196,7 +196,8 @@ TEST_F(Mount, FileHandlesOutliveIt) {
 // Ctrl-C.
 TEST_F(Mount, InterruptedInTheForegroundItWritesOutAndLeavesNothing) {
   TempDir place;
-  auto foreground = Process::Start({Program("shoal"), "mount", "-f", "--config", cluster_->config(), place.path()});
+  auto foreground =
+      Process::Start({Program("shoal"), "mount", "-f", "-onosharecache", "--config", cluster_->config(), place.path()});
   ASSERT_TRUE(Eventually([&] { return IsMounted(place.path()); }));
   int fd = open((place.path() + "/f").c_str(), O_RDWR | O_CREAT, 0644);
   ASSERT_GE(fd, 0);
@@ -281,8 +282,8 @@ TEST_F(Mount, UmountFromInside) {
 
 TEST_F(Mount, InterruptedInTheForegroundWhileItIsBusyItSaysSo) {
   TempDir place, logs;
-  auto foreground = Process::Start({Program("shoal"), "mount", "-f", "--config", cluster_->config(), "--log-file",
-                                    logs.path() + "/log", place.path()});
+  auto foreground = Process::Start({Program("shoal"), "mount", "-f", "-onosharecache", "--config", cluster_->config(),
+                                    "--log-file", logs.path() + "/log", place.path()});
   ASSERT_TRUE(Eventually([&] { return IsMounted(place.path()); }));
   auto user = Process::Start({"/bin/bash", "-c", "exec 3> f; printf kept >&3; exec sleep 1000"}, place.path());
   ASSERT_TRUE(Eventually([&] { return ReadFile("/proc/" + std::to_string(user->pid()) + "/comm") == "sleep\n"; }));
@@ -318,7 +319,8 @@ TEST_F(Mount, WaitsForTheMetaserverAndNotForEver) {
   Outcome outcome = Mnt({"-o", "timeout=2", place.path()});
   EXPECT_EQ(outcome.exit, 3) << outcome.Text();
   EXPECT_FALSE(IsMounted(place.path()));
-  auto waiting = Process::Start({Program("shoal"), "mount", "--config", cluster_->config(), place.path()});
+  auto waiting =
+      Process::Start({Program("shoal"), "mount", "-onosharecache", "--config", cluster_->config(), place.path()});
   ASSERT_TRUE(waiting);
   cluster_->StartMissing();
   outcome = waiting->Wait(Milliseconds(60000));
@@ -412,7 +414,7 @@ TEST_F(Mount, ReadOnlyAndTheHelper) {
   TempDir place;
   std::ofstream(cluster_->Path("f")) << "content";
   Outcome outcome = RunProgram({Program("mount.fuse.shoal"), "none", place.path(), "-n", "-o",
-                                "ro,noatime,_netdev,config=" + cluster_->config()});
+                                "ro,noatime,nosharecache,_netdev,config=" + cluster_->config()});
   ASSERT_EQ(outcome.exit, 0) << outcome.Text();
   EXPECT_EQ(ReadFile(place.path() + "/f"), "content");
   EXPECT_EQ(open((place.path() + "/f").c_str(), O_WRONLY), -1);

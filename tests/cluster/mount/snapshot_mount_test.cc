@@ -236,7 +236,7 @@ TEST_F(AreasInMounts, AClientKeyReadsSnapshots) {
   Script(R"sh(
     echo old > f; echo gone > g; snap s; echo new > f; rm g
     (umask 077; shoal key client reader --read-only --squash 2001 > $TMP/key)
-    mount_as $TMP/m --key $TMP/key
+    mount_as $TMP/m --key $TMP/key -o nosharecache
     says $'old\ngone' cat $TMP/m/$DIR/.snapshots/s/*
   )sh");
 }

@@ -1,12 +1,14 @@
 """Tests what sync(2) and umount(8) wait for on a mount, and which errors they report."""
 
 import contextlib
+import functools
 import os
 import pathlib
 import re
 import signal
 import subprocess
 import unittest
+import unittest.mock
 from typing import IO
 
 from support.cluster_site import CHUNK, write
@@ -22,8 +24,7 @@ HOME = f"shoal:/{HOMES[ANN]}"
 
 @unittest.skipUnless(os.geteuid() == 0 and os.path.exists("/dev/loop-control"), "needs root, and loop devices")
 class Mounted(unittest.TestCase):
-    """The test user Ann writes in a private home, through a mount whose key squashes root. Tests of mounts that share a
-    process use the cluster key instead, because a client key prevents sharing."""
+    """The test user Ann writes in a private home, through a mount whose key squashes root."""
 
     def setUp(self) -> None:
         self.cluster = self.enterContext(UserSite())
@@ -62,7 +63,6 @@ class Mounted(unittest.TestCase):
 
     def test_sync_waits_until_the_changes_are_durable(self) -> None:
         self.mount()
-        self.assertEqual(self.loop_devices(), [])
         for files in (1, 300):  # up to 256 files are synced one by one; more need a sync of the whole cluster
             for number in range(files):
                 self.save(number, DATA[: len(DATA) // files])
@@ -70,6 +70,55 @@ class Mounted(unittest.TestCase):
                 sync = self.expect_waiting("sync")
             self.assertEqual(sync.wait(120), 0)
             self.cluster.assert_all_synced()
+
+    def test_sync_waits_for_a_mount_that_is_not_on_its_device(self) -> None:
+        with unittest.mock.patch.dict(os.environ, SHOAL_TEST_LEAVE_OUT="mount:device"):
+            self.mount()
+        self.assertEqual(self.loop_devices(), [])
+        with self.cluster.frozen("chunkserver-1"):
+            self.save("file")
+            sync = self.expect_waiting("sync")
+        self.assertEqual(sync.wait(120), 0)
+        self.cluster.assert_all_synced()
+
+    def test_sync_waits_for_the_last_flush_after_a_lazy_unmount(self) -> None:
+        self.mount()
+        with self.cluster.frozen("chunkserver-1"):
+            self.save("file")
+            subprocess.run(["umount", "--internal-only", "--lazy", self.at], check=True, timeout=20)
+            sync = self.expect_waiting("sync")
+        self.assertEqual(sync.wait(120), 0)
+        self.assertEqual(self.stored("file"), DATA)
+
+    def test_syncfs_waits_through_a_crash_and_an_upgrade(self) -> None:
+        self.mount()
+        with self.cluster.frozen("chunkserver-1"):
+            self.save("file")
+            sync = self.expect_waiting("sync", "--file-system", self.at)
+            os.kill(worker_of(self.cluster.pid("mount")), signal.SIGKILL)
+            self.assertFalse(holds_within(1.5, lambda: sync.poll() is not None), "it has not waited")
+        self.assertEqual(sync.wait(120), 0)
+        self.cluster.run("mount", "--upgrade", self.at)
+        with self.cluster.frozen("chunkserver-1"):
+            self.save("file")
+            sync = self.expect_waiting("sync", "--file-system", self.at)
+        self.assertEqual(sync.wait(120), 0)
+        self.cluster.assert_all_synced()
+
+    def test_a_mount_dies_as_the_last_process_of_its_mount_namespace(self) -> None:
+        options = f"pid_file={self.pid_file},log={self.top}/log"
+        mount = [PROGRAMS / "shoal", "mount", self.at, "--config", self.cluster.folder / "shoal.conf", "-o", options]
+        subprocess.run(["unshare", "--mount", *mount], check=True, stdout=subprocess.DEVNULL)
+        keeper = self.cluster.pid("mount")
+        pathlib.Path(f"/proc/{keeper}/root{self.at}/file").write_bytes(DATA)
+        os.kill(keeper, signal.SIGSTOP)
+        others = subprocess.check_output(["pgrep", "--ns", str(keeper), "--nslist", "mnt"]).split()
+        for pid in sorted(map(int, others), key=keeper.__eq__):
+            os.kill(pid, signal.SIGKILL)
+            await_that("all its threads end", functools.partial(has_ended, pid), 10)
+
+    def syncfs(self) -> int:
+        return subprocess.run(["sync", "--file-system", self.at], timeout=150, capture_output=True).returncode
 
     def write_five_chunks(self) -> None:
         """Writes to five chunks of a file, and closes it without a sync. A mount keeps the locations of at most four
@@ -189,6 +238,7 @@ class Mounted(unittest.TestCase):
                 subprocess.run(["sync"], check=True, timeout=150)
             self.assertIn("could not be synced", (self.top / "log").read_text())
             os.fsync(file.fileno())
+        self.assertEqual(self.syncfs(), 0, "nothing was lost")
 
     def test_sync_waits_although_its_device_was_made_read_only(self) -> None:
         self.mount()
@@ -274,14 +324,26 @@ class Mounted(unittest.TestCase):
         self.assertEqual(umount.wait(120), 0)
         self.assertEqual(self.cluster.shoal("ls", f"{HOME}/own/early{attempt}").returncode, 0)
 
-    def test_shoal_sync_tells_once_of_an_earlier_loss(self) -> None:
+    def test_shoal_sync_and_syncfs_tell_once_of_an_earlier_loss(self) -> None:
+        self.mount()
+        with self.cluster.frozen("chunkserver-1"):
+            self.save("file")
+            with self.cluster.frozen("mount"):
+                self.cluster.run("evict", self.cluster.session_of(self.at))
+                self.cluster.run("rm", f"{HOME}/file")
+        await_that("the write fails", lambda: "could not be" in (self.top / "log").read_text())
+        await_that("all is well", self.cluster.is_well)
+        self.assertEqual([self.cluster.shoal("sync", str(self.at)).returncode for _ in range(2)], [1, 0])
+        self.assertEqual([self.syncfs() for _ in range(2)], [1, 0])
+
+    def test_a_closed_file_outlasts_the_timeout(self) -> None:
         self.mount("2s")
         with self.cluster.frozen("chunkserver-1"):
             self.save("file")
-            await_that("the write fails", lambda: "are lost" in (self.top / "log").read_text())
-        await_that("all is well", self.cluster.is_well)
-        self.assertEqual([self.cluster.shoal("sync", str(self.at)).returncode for _ in range(2)], [1, 0])
-        self.cluster.do(ANN, f"rm {home(self.at)}/file")
+            self.assertEqual(self.syncfs(), 1)
+            self.assertIn("can't be written yet", (self.top / "log").read_text())
+        await_that("it is synced", lambda: self.cluster.shoal("sync", str(self.at)).returncode == 0)
+        self.assertEqual(self.stored("file"), DATA)
 
     def test_umount_tells_of_a_dead_mount(self) -> None:
         self.mount()

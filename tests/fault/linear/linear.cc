@@ -65,6 +65,7 @@ class Linear : public testing::Test {
         "SHOAL_MUTATION=mount:drop",
         Program("shoal"),
         "mount",
+        "-onosharecache",
         mounts_[static_cast<size_t>(i)],
         "--config",
         cluster_->config(),

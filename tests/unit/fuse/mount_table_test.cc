@@ -101,8 +101,7 @@ TEST(MountWatch, SeesTheEndOfTheProcess) {
   if (child == 0) {
     EventLoop loop("test");
     ControlSocket control;
-    bool listens =
-        control.Listen(loop, device, "cluster", [](Descriptor) {}).has_value() && write(ready[1], "x", 1) == 1;
+    bool listens = control.Listen(loop, device, {}, [](Descriptor) {}).has_value() && write(ready[1], "x", 1) == 1;
     if (listens) loop.Run();
     _exit(1);
   }
@@ -151,7 +150,7 @@ TEST_P(LossTest, AWatchHearsWhatCouldNotBeWritten) {
       control.TellLoss(lost);
       _exit(0);
     };
-    if (control.Listen(loop, device, "cluster", write_out) && write(ready[1], "x", 1) == 1) loop.Run();
+    if (control.Listen(loop, device, {}, write_out) && write(ready[1], "x", 1) == 1) loop.Run();
     _exit(1);
   }
   char byte;
@@ -175,8 +174,8 @@ TEST(ControlSocket, LetsTheNextMountHaveItsNames) {
   std::vector<Descriptor> asking;
   auto keep = [&](Descriptor who) { asking.push_back(std::move(who)); };
   ControlSocket ended, next;
-  ASSERT_TRUE(ended.Listen(loop, device, "cluster", keep));
-  EXPECT_FALSE(ControlSocket().Listen(loop, device, "cluster", keep));
+  ASSERT_TRUE(ended.Listen(loop, device, {}, keep));
+  EXPECT_FALSE(ControlSocket().Listen(loop, device, {}, keep));
   std::thread waiting([&] { EXPECT_TRUE(WaitForWriteOut(device, 10s)); });
   loop.Start();
   ASSERT_TRUE(test::Eventually([&] {
@@ -186,7 +185,7 @@ TEST(ControlSocket, LetsTheNextMountHaveItsNames) {
   }));
   loop.Sync([&] {
     ended.Release();
-    EXPECT_TRUE(next.Listen(loop, device, "cluster", keep));
+    EXPECT_TRUE(next.Listen(loop, device, {}, keep));
     EXPECT_EQ(asking.size(), 1u);
     asking.clear();  // all is written
   });
@@ -204,7 +203,7 @@ TEST(MountWatch, KnowsAProcessThatWasKilledAndDoesNotEnd) {
   if (child == 0) {
     EventLoop loop("test");
     ControlSocket control;
-    if (!control.Listen(loop, device, "cluster", [](Descriptor) {})) _exit(1);
+    if (!control.Listen(loop, device, {}, [](Descriptor) {})) _exit(1);
     std::thread([&] {
       if (write(ready[1], "x", 1) == 1) loop.Run();
       _exit(1);

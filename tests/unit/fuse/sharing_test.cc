@@ -66,26 +66,26 @@ TEST(SharingName, IsTheSameForWhatOneProcessCanServe) {
   other.mountpoint = "/mnt/b";
   other.subdir = "/b";
   other.read_only = other.noatime = other.noexec = other.nosymfollow = other.suid = other.dev = true;
-  EXPECT_EQ(SharingName("cluster", one), SharingName("cluster", other));
-  EXPECT_NE(SharingName("cluster", one), SharingName("another", one));
+  EXPECT_EQ(SharingName("cluster", "", one), SharingName("cluster", "", other));
+  EXPECT_NE(SharingName("cluster", "", one), SharingName("another", "", one));
+  EXPECT_NE(SharingName("cluster", "", one), SharingName("cluster", "a client key", one));
   other.flush_on_close = true;
-  EXPECT_NE(SharingName("cluster", one), SharingName("cluster", other));
+  EXPECT_NE(SharingName("cluster", "", one), SharingName("cluster", "", other));
   one.attr_timeout_seconds = 1;
-  EXPECT_NE(SharingName("cluster", one), SharingName("cluster", MountOptions()));
+  EXPECT_NE(SharingName("cluster", "", one), SharingName("cluster", "", MountOptions()));
 }
 
 TEST(SharingName, WhoAsksForAProcessOfHisOwnGetsOne) {
   MountOptions options;
-  EXPECT_EQ(WhyNotShared(options, false).empty(), geteuid() == 0);
-  EXPECT_NE(WhyNotShared(options, true), "");
+  EXPECT_EQ(WhyNotShared(options).empty(), geteuid() == 0);
   options.share = false;
-  EXPECT_NE(WhyNotShared(options, false), "");
+  EXPECT_NE(WhyNotShared(options), "");
   options = {};
   options.foreground = true;
-  EXPECT_NE(WhyNotShared(options, false), "");
+  EXPECT_NE(WhyNotShared(options), "");
   options = {};
   options.pid_file = "/run/mount.pid";
-  EXPECT_NE(WhyNotShared(options, false), "");
+  EXPECT_NE(WhyNotShared(options), "");
 }
 
 }  // namespace

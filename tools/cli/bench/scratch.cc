@@ -14,7 +14,8 @@ namespace shoal::cli::bench {
 Failure Explained(const Error& error) {
   switch (error.code) {
     case ErrorCode::kNotFound:
-    case ErrorCode::kNotDirectory: return Failure::Of(error, "name a directory under a mount: findmnt -t fuse.shoal");
+    case ErrorCode::kNotDirectory:
+      return Failure::Of(error, "name a directory under a mount: findmnt -t fuse.shoal,fuseblk.shoal");
     case ErrorCode::kAccessDenied:
     case ErrorCode::kNotPermitted: return Failure::Of(error, "name a directory that you may read and write");
     case ErrorCode::kReadOnly:

@@ -42,8 +42,8 @@ void PlanUpdatedb(Plan& plan) {
   constexpr const char* kPath = "/etc/updatedb.conf";
   std::string text = ReadTextFile(kPath).value_or("");
   const size_t quote = text.find('"', ("\n" + text).find("\nPRUNEFS"));
-  if (quote == text.npos || text.contains("fuse.shoal")) return;
-  text.insert(quote + 1, "fuse.shoal ");
+  if (quote == text.npos || text.contains("fuseblk.shoal")) return;
+  text.insert(quote + 1, text.contains("fuse.shoal") ? "fuseblk.shoal " : "fuse.shoal fuseblk.shoal ");
   plan.Add(fmt::format("in {}: keep updatedb from reading the whole cluster each night", kPath),
            [text] { return OutcomeOf(WriteTextFile(kPath, text)); });
 }

@@ -1,0 +1,64 @@
+#include "fuse/mounting/overlap.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "client/base/attr.h"
+#include "common/base/printable.h"
+#include "common/os/mount_info.h"
+#include "fuse/base/control.h"
+
+namespace shoal::fuse {
+namespace {
+
+std::string TagOf(const KeyTree& tree) { return fmt::format("{}/{:x}", tree.cluster, tree.root.value); }
+
+// Returns the path with a slash at both ends.
+std::string Normal(const std::string& subdir) {
+  return std::filesystem::path("/./" + subdir + "/.").lexically_normal();
+}
+
+bool IsSnapshot(const std::string& path) { return path.contains(fmt::format("/{}/", client::kSnapshotListName)); }
+
+// The source of a mount with fsname may say anything. If it names no directory, this assumes the widest.
+std::string PathOf(const MountEntry& mount) { return Normal(ParseMountSource(mount.source).value_or({}).subdir); }
+
+// Another user's mount does not count, so that nobody can keep others from mounting.
+bool IsWithinReach(const MountEntry& mount) {
+  return mount.owner == geteuid() || (mount.owner == 0 && mount.allow_other);
+}
+
+bool Overlaps(const MountEntry& other, const KeyTree& tree, const std::string& path) {
+  const std::string other_path = PathOf(other);
+  if (IsSnapshot(other_path) || !HasTag(other.device, tree.cluster)) return false;
+  if (HasTag(other.device, TagOf(tree))) return path.starts_with(other_path) || other_path.starts_with(path);
+  return tree.root == kRootInode || HasTag(other.device, TagOf({tree.cluster}));
+}
+
+}  // namespace
+
+std::vector<std::string> OverlapTags(const MountOptions& options, const KeyTree& tree) {
+  if (!options.share) return {};
+  return {TagOf(tree), tree.cluster};
+}
+
+Status CheckOverlap(const MountOptions& options, const KeyTree& tree, const std::string& device,
+                    const std::string& why) {
+  const std::string path = Normal(options.subdir);
+  if (!options.share || IsSnapshot(path)) return {};
+  for (const MountEntry& other : ReadMountTable()) {
+    if (!other.is_shoal() || other.device == device || !IsWithinReach(other)) continue;
+    if ((options.read_only && other.options.starts_with("ro")) || !Overlaps(other, tree, path)) continue;
+    return Fail(ErrorCode::kBusy,
+                fmt::format("{} can't share a process with the mount at {}, as {}. cp and mv would destroy a file that "
+                            "is copied from one to the same file in the other. Use that mount, or accept the risk with "
+                            "-o nosharecache",
+                            Printable(options.mountpoint), Printable(other.mountpoint),
+                            why.empty() ? "their keys, options or versions differ" : why));
+  }
+  return {};
+}
+
+}  // namespace shoal::fuse
