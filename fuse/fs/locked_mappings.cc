@@ -182,11 +182,13 @@ Task<void> LockedMappings::BeforeFirstFill(FileHandle& handle, uint32_t process)
   co_await end;
 }
 
-Task<Status> LockedMappings::ReserveForStores(FileHandle& handle, uint32_t process, Extent pages) {
+Task<Status> LockedMappings::ReserveForStores(FileHandle& handle, uint32_t process, uint32_t thread, Extent pages) {
   if (!co_await MayHaveStores(*handle.kernel, process, Role::kReader)) co_return Status();
   const Status reserved = co_await fs_.engine().Reserve(*handle.handle, pages.begin, pages.length());
   // Other errors must not stop a reader: the cluster may be read-only, for example.
-  co_return reserved || reserved.error().code != ErrorCode::kNoSpace ? Status() : reserved;
+  if (reserved || reserved.error().code != ErrorCode::kNoSpace) co_return Status();
+  const SystemCall call = co_await fs_.processes().CallOf(thread);
+  co_return call.IsRead() ? Status() : reserved;
 }
 
 Task<bool> LockedMappings::BeforeSharing(KernelFile& file) {

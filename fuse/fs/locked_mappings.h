@@ -49,8 +49,8 @@ class LockedMappings {
   Task<void> BeforeFirstFill(FileHandle& handle, uint32_t process);
   // Call before the kernel reads `pages` through `handle`, which has O_RDWR. A store sends no request, so if `process`
   // maps the file for writing and space is short, this reserves it now. If there is none, the read must fail, so that
-  // the process gets SIGBUS.
-  Task<Status> ReserveForStores(FileHandle& handle, uint32_t process, Extent pages);
+  // the process gets SIGBUS, unless `thread` is in a plain read.
+  Task<Status> ReserveForStores(FileHandle& handle, uint32_t process, uint32_t thread, Extent pages);
   // Call before another client may read the file. Returns whether the kernel's pages must be invalidated first, because
   // they may hold mapped writes.
   Task<bool> BeforeSharing(KernelFile& file);

@@ -146,7 +146,7 @@ Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, 
     listed = reads.insert(listed, {{offset, offset + size}, [&call] { return call.waiting(); }});
   Status room;
   if (for_pages && (file->flags & O_ACCMODE) == O_RDWR && fs.engine().IsShortOfSpace())
-    room = co_await fs.mappings().ReserveForStores(*file, call.process(), {offset, offset + size});
+    room = co_await fs.mappings().ReserveForStores(*file, call.process(), call.thread(), {offset, offset + size});
   Result<Payload> data;
   if (room) data = co_await fs.engine().Read(*file->handle, offset, size);
   else data = Fail(room.error());

@@ -35,6 +35,10 @@ class SystemCall {
 #endif
     return Is(SYS_linkat);
   }
+  bool IsRead() const {
+    return Is(SYS_read) || Is(SYS_pread64) || Is(SYS_readv) || Is(SYS_preadv) || Is(SYS_preadv2) || Is(SYS_sendfile) ||
+           Is(SYS_splice) || Is(SYS_copy_file_range);
+  }
   bool IsStat() const { return Is(SYS_fstat) || Is(SYS_newfstatat) || Is(SYS_statx); }
 
   // Returns the argument with this index, from 0 to 5, or 0 if the call is unknown.

@@ -161,8 +161,9 @@ class RefusedWrites(TwoMounts):
         self.assertEqual(on_b.run(ROWS), "a")
         self.assertEqual(on_a.run(insert("b", 4 << 20)), "SQLITE_FULL")
         self.check(on_b, "a")
-        # Unlike those into the index, these stores need room. A plain read has cached their pages, so the mount hears
-        # of them only at the unlock. A database would ignore the unlock's error.
-        on_a.do("os.pread(fd, 4 << 20, 0)")
-        self.assertEqual(on_a.run("posix(fd); pages[:] = b'x' * len(pages); fcntl.lockf(fd, fcntl.LOCK_UN)"), "EIO")
+        on_b.do("os.pread(fd, 4 << 20, 0)")
+        # Unlike those into the index, these stores need room. A reader has cached their pages, so the mount hears of
+        # them only at the unlock. A database would ignore the unlock's error.
+        on_a.do("posix(fd); reader = open(f'/proc/self/fd/{fd}', 'rb'); reader.read()")
+        self.assertEqual(on_a.run("pages[:] = b'x' * len(pages); fcntl.lockf(fd, fcntl.LOCK_UN)"), "EIO")
         self.assertEqual([on_a.run("posix(fd)") for _ in range(2)], ["EIO", "ok"])
