@@ -320,9 +320,10 @@ Task<Status> ServerAdmin::Remove(const CallInfo* info, ServerId server, bool for
   const std::string name = entry->name, uuid = entry->uuid, word = WordOfServer(servers_.registry(), *entry);
   const bool dead = servers_.IsDead(server.value);
   if (!dead && !servers_.ConnectionOf(server.value) && !entry->marks.draining) {
-    co_return Fail(ErrorCode::kBusy, fmt::format("chunkserver {} may still be in use, as its lease has not run out: "
-                                                 "try again in some seconds",
-                                                 name));
+    co_return Fail(ErrorCode::kNotReady,
+                   fmt::format("chunkserver {} may still be in use, as its lease has not run out: "
+                               "try again in some seconds",
+                               name));
   }
   if (!dead && !entry->marks.draining) {
     co_return Fail(

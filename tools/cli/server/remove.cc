@@ -2,12 +2,28 @@
 #include <fmt/format.h>
 
 #include <nlohmann/json.hpp>
+#include <thread>
 
+#include "common/daemon/child.h"
 #include "common/proto/servers.pb.h"
 #include "common/report/table.h"
 #include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
+namespace {
+
+// Asks again while the server's lease may still run. That is so for some seconds after it has stopped, or after the
+// metaserver has started.
+std::expected<pb::ChangeServerResponse, Failure> Remove(ClusterCommand& command,
+                                                        const pb::ChangeServerRequest& request) {
+  for (ProgressTimeout timeout(60s);; std::this_thread::sleep_for(200ms)) {
+    auto done = command.Ask<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request, "shoal servers");
+    if (done || done.error().code != ErrorName(ErrorCode::kNotReady) || timeout.over()) return done;
+    timeout.Say([] { return "the chunkserver's lease to run out"; });
+  }
+}
+
+}  // namespace
 
 int RunRemove(const Arguments& arguments) {
   ClusterCommand command(
@@ -24,7 +40,7 @@ int RunRemove(const Arguments& arguments) {
   request.set_change(pb::ChangeServerRequest::REMOVE);
   request.set_server(server);
   request.set_force(force);
-  const auto done = command.Ask<pb::ChangeServerResponse>(pb::CHANGE_SERVER, request, "shoal servers");
+  const auto done = Remove(command, request);
   if (!done) return command.Fail(done.error());
   const pb::ServerNotes& removed = done->servers(0);
   std::string text;
