@@ -71,10 +71,17 @@ Result<bool> NoteAbsentDisks(View& view, ServerId server, const pb::MarksRequest
     news = true;
   }
   if (!news) return false;
-  auto* record = view.Mutable<pb::ServerRecord>(ServerKey(server));
-  record->set_disk_marks(marks.SerializeAsString());
-  record->set_disks_changed_ns(view.now_ns());
+  view.Mutable<pb::ServerRecord>(ServerKey(server))->set_disk_marks(marks.SerializeAsString());
   return true;
+}
+
+// Records that somebody has changed the server's disks. A power cut then no longer explains a missing replica.
+Status NoteDisksChanged(View& view, ServerEntry* entry) {
+  if (!entry) return {};
+  TRY_ASSIGN(const pb::ServerRecord* record, view.GetServer(entry->id));
+  if (record) view.Mutable<pb::ServerRecord>(ServerKey(entry->id))->set_disks_changed_ns(view.now_ns());
+  entry->marks.disks_changed_ns = view.now_ns();
+  return {};
 }
 
 }  // namespace
@@ -89,8 +96,7 @@ Task<Result<TxnId>> ServerOps::Marks(CallInfo info, const pb::MarksRequest& requ
       const ServerEntry* own = servers_.registry().FindByUuid(request.server_uuid());
       if (!own) return {};
       TRY_ASSIGN(const bool changed, NoteAbsentDisks(view, own->id, request));
-      if (changed) servers_.registry().Find(own->id)->marks.disks_changed_ns = view.now_ns();
-      return {};
+      return changed ? NoteDisksChanged(view, servers_.registry().Find(own->id)) : Status();
     };
     CO_TRY(co_await driver_.Execute(ask));
     co_return TxnId();
@@ -99,7 +105,10 @@ Task<Result<TxnId>> ServerOps::Marks(CallInfo info, const pb::MarksRequest& requ
   CO_TRY(CheckRegistered(entry, info.connection));
   const ServerId server = entry->id;
   for (const pb::DiskMark& disk : request.disks()) HearMark(disk);
-  auto store = [&](View& view) { return StoreMarks(view, server, request); };
+  auto store = [&](View& view) -> Status {
+    TRY(StoreMarks(view, server, request));
+    return request.findings().empty() ? Status() : NoteDisksChanged(view, servers_.registry().Find(server));
+  };
   CO_TRY(co_await driver_.Execute(store));
   CO_TRY(co_await RecoverSuspects(server, &request, &response));
   for (const std::string& finding : request.findings()) {

@@ -140,6 +140,20 @@ def test_a_new_file_that_perishes_needs_no_operator_after_a_second_start() -> No
     stage.must("fsck")
 
 
+def test_a_new_file_that_a_copied_disk_lacks_is_not_taken_for_perished() -> None:
+    stage, server = Stage(1, replicas=1), "chunkserver-1"
+    stage.write("/older")
+    image = stage.image_of(server)
+    with stage.client() as fs:
+        with fs.open(FILE, "wb") as file:
+            file.write(b"new\n" * 50_000)
+        with stage.stopped(server, how=signal.SIGKILL), stage.unplugged(server):
+            stage.disks[server] = image
+        time.sleep(30)
+        assert fs.stat(FILE).st_size == 200_000
+        assert FILE in stage.shoal("fsck").stdout
+
+
 def test_the_writer_of_a_perished_file_hears_of_it_at_once() -> None:
     stage, fs = _stage_with_writer()
     file = _put(fs, FILE, b"new\n" * 50_000)
