@@ -39,7 +39,8 @@ class Checker:
             elsewhere = self.rack.pieces(*(name for name in self.rack.chunkservers if name != server))
             before = self.rack.pieces(server)
             yield
-            destroyed = self.census.note_fault(elsewhere + before, elsewhere + self.rack.pieces(server))
+            after, hung = self.rack.pieces(server), "hung-disk" in self.promise.struck
+            destroyed = self.census.note_fault(elsewhere + before, elsewhere + after, hung=hung)
         self._harmed_disks += 1
         if destroyed:
             verdict.say(f"the fault took the last right copy of the stamps {stamps.runs(sorted(destroyed))}")
