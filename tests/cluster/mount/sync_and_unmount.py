@@ -106,8 +106,8 @@ class Mounted(unittest.TestCase):
         self.cluster.assert_all_synced()
 
     def test_a_mount_dies_as_the_last_process_of_its_mount_namespace(self) -> None:
-        options = f"pid_file={self.pid_file},log={self.top}/log"
-        mount = [PROGRAMS / "shoal", "mount", self.at, "--config", self.cluster.folder / "shoal.conf", "-o", options]
+        options, config = f"pid_file={self.pid_file},log={self.top}/log", f"{self.cluster.folder}/shoal.conf"
+        mount = [f"{PROGRAMS}/shoal", "mount", str(self.at), "--config", config, "-o", options]
         subprocess.run(["unshare", "--mount", *mount], check=True, stdout=subprocess.DEVNULL)
         keeper = self.cluster.pid("mount")
         pathlib.Path(f"/proc/{keeper}/root{self.at}/file").write_bytes(DATA)
