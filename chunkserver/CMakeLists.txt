@@ -1,6 +1,6 @@
 # Replicas of chunks on local disks, and the replication chain.
 add_library(shoal_chunkserver STATIC
-  replica/direct_io.cc replica/doubt.cc replica/history_file.cc replica/identity.cc replica/layout.cc replica/mend.cc
+  replica/direct_io.cc replica/doubt.cc replica/history_file.cc replica/layout.cc replica/mend.cc
   replica/parity.cc replica/replica_file.cc replica/table_editor.cc replica/write_intent.cc replica/write_order.cc
   disk/disk.cc disk/disk_space.cc disk/examine.cc disk/history.cc disk/history_marks.cc disk/name_sync.cc
   disk/open_disks.cc disk/overwrites.cc disk/revoked_keys.cc

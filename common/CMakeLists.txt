@@ -41,7 +41,7 @@ add_library(shoal_common STATIC
   rpc/connection_handshake.cc rpc/frame.cc rpc/methods.cc rpc/pass.cc rpc/ping.cc rpc/plain_networks.cc rpc/server.cc
   rpc/resolver.cc rpc/openssl_call.cc rpc/tls_handshake.cc rpc/tls_stream.cc rpc/wire.cc rpc/wire_read.cc rpc/wire_tls.cc
   rpc/wire_version.cc
-  cluster/class_label.cc cluster/contact.cc cluster/inventory.cc cluster/metaservers.cc cluster/prober.cc
+  cluster/class_label.cc cluster/contact.cc cluster/identity.cc cluster/inventory.cc cluster/metaservers.cc cluster/prober.cc
   cluster/acl.cc cluster/address_memory.cc cluster/compare_replicas.cc cluster/states.cc cluster/unreached.cc)
 add_dependencies(shoal_common shoal_proto_headers)
 target_link_libraries(shoal_common PRIVATE ${CMAKE_DL_LIBS})

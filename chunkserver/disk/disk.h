@@ -25,12 +25,12 @@
 #include "chunkserver/disk/storage_pool.h"
 #include "chunkserver/disk/unwritten.h"
 #include "chunkserver/replica/direct_io.h"
-#include "chunkserver/replica/identity.h"
 #include "chunkserver/replica/layout.h"
 #include "chunkserver/replica/write_intent.h"
 #include "common/base/metrics.h"
 #include "common/base/mutex.h"
 #include "common/base/work_queue.h"
+#include "common/cluster/identity.h"
 #include "common/os/files.h"
 #include "common/proto/control.pb.h"
 

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "chunkserver/replica/identity.h"
+#include "common/cluster/identity.h"
 #include "common/os/files.h"
 
 namespace shoal {

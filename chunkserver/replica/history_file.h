@@ -12,8 +12,8 @@
 #include <span>
 #include <string>
 
-#include "chunkserver/replica/identity.h"
 #include "common/base/checksum.h"
+#include "common/cluster/identity.h"
 #include "common/os/files.h"
 
 namespace shoal {

@@ -13,10 +13,10 @@
 #include <vector>
 
 #include "chunkserver/ops/node.h"
-#include "chunkserver/replica/identity.h"
 #include "chunkserver/server/disk_probe.h"
 #include "chunkserver/store/marks.h"
 #include "common/base/event_loop.h"
+#include "common/cluster/identity.h"
 #include "common/cluster/metaservers.h"
 #include "common/cluster/prober.h"
 #include "common/rpc/rpc.h"

@@ -1,8 +1,8 @@
 // The small files of a data directory: its identity, the write intents, the names of replica files.
-#include "chunkserver/replica/identity.h"
 #include "chunkserver/replica/layout.h"
 #include "chunkserver/replica/write_intent.h"
 #include "common/base/checksum.h"
+#include "common/cluster/identity.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/fake_files.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <thread>
 
-#include "chunkserver/replica/identity.h"
+#include "common/cluster/identity.h"
 #include "common/proto/check.pb.h"
 #include "tests/unit/chunkserver/cluster.h"
 

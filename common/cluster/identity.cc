@@ -1,4 +1,4 @@
-#include "chunkserver/replica/identity.h"
+#include "common/cluster/identity.h"
 
 #include <fmt/format.h>
 
