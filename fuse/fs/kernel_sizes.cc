@@ -7,8 +7,10 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cerrno>
 #include <random>
 
+#include "common/base/log.h"
 #include "common/os/mount_info.h"
 #include "common/os/system_calls.h"
 #include "fuse/fs/mount_fs.h"
@@ -23,6 +25,7 @@ constexpr Duration kLookAtThread = 1ms;
 constexpr Duration kSizeTimeout = 10s;  // timeout for a helper thread to set a file's size in the kernel
 constexpr Duration kTopLockHeld = 2s;   // how long a lookup thread may be blocked on the mount root's directory lock
 constexpr int kProbeTries = 16;
+constexpr int kLowerRounds = 8;  // how often a short read calls Lower before it fails
 // AwaitZeroing stops waiting for the thread that zeroes a cached page after finding it blocked this many times in a
 // row. The thread is then blocked on something slower than a read.
 constexpr int kLooksAsleep = 20;
@@ -34,9 +37,16 @@ struct Seen {
   KernelFile::Permissions permissions;
 };
 
-// Looks `name` up under a mount point of `device`, and returns the size and permissions that the kernel then has for
+// What a probe's thread has found so far. The event loop reads it while that thread runs.
+struct Sighting {
+  enum Stage { kLooking, kSeen, kFailed, kUnreachable };
+  std::atomic<Stage> stage = kLooking;
+  Seen seen;  // valid at kSeen
+};
+
+// Looks `name` up under a mount point of `device`, and reports the size and permissions that the kernel then has for
 // that file. Then looks it up again; the mount fails that lookup, which removes the name from the kernel's cache.
-std::optional<Seen> SeenBehind(const std::string& device, const std::string& name) {
+void LookBehind(const std::string& device, const std::string& name, Sighting& sighting) {
   for (const MountEntry& mount : MountsOf(device)) {
     const Descriptor top(open(mount.mountpoint.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
     struct statx st {};
@@ -44,12 +54,16 @@ std::optional<Seen> SeenBehind(const std::string& device, const std::string& nam
       return statx(top.get(), path, AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_BASIC_STATS, &st) == 0;
     };
     if (!top || !look("") || DeviceOf(st) != device) continue;
-    if (!look(name.c_str())) continue;
-    const Seen seen{st.stx_size, {st.stx_mode, st.stx_uid, st.stx_gid}};
-    look(name.c_str());
-    return seen;
+    if (look(name.c_str())) {
+      sighting.seen = {st.stx_size, {st.stx_mode, st.stx_uid, st.stx_gid}};
+      sighting.stage = Sighting::kSeen;
+      look(name.c_str());
+      return;
+    }
+    // A mount point that this process may not search, or whose directory is gone, will never serve.
+    if (errno != EACCES && errno != ENOENT && errno != ESTALE && errno != ENOTDIR) sighting.stage = Sighting::kFailed;
   }
-  return std::nullopt;
+  if (sighting.stage == Sighting::kLooking) sighting.stage = Sighting::kUnreachable;
 }
 
 }  // namespace
@@ -65,8 +79,8 @@ struct KernelSizes::Probe {
   // The thread whose LOOKUP was answered. It is 0 once that thread sends its next LOOKUP, or if it is in another pid
   // namespace.
   uint32_t thread = 0;
-  uint64_t most_before = 0;          // the upper bound on the kernel's size before the LOOKUP was answered
-  std::optional<Seen> seen;          // the kernel's attributes, written by the probe's thread
+  uint64_t most_before = 0;  // the upper bound on the kernel's size before the LOOKUP was answered
+  Sighting sighting;
   std::atomic<uint32_t> runner = 0;  // the id of the probe's thread while it runs; otherwise 0
 };
 
@@ -152,6 +166,22 @@ Task<void> KernelSizes::Lower(KernelFile& file, client::Attr attr) {
   EndProbing(file);
 }
 
+Task<Status> KernelSizes::ExpectLowered(KernelFile& file, client::Attr attr) {
+  const auto is_too_long = [&] {
+    return fs_.IsChangeable(attr) && BoundsOf(file, fs_.Renewed(attr).size).most > fs_.Renewed(attr).size;
+  };
+  const auto is_pending = [](const KernelFile::Drop& drop) { return !drop.sent->done; };
+  for (int round = 1;; ++round) {
+    co_await Lower(file, attr);
+    if (!is_too_long()) co_return Status();
+    // An invalidation may wait for the reader's pages, and whoever keeps the probes out may wait for that.
+    if (round == kLowerRounds || std::ranges::any_of(file.in_flight.drops, is_pending)) break;
+    co_await fs_.caches().notifier().Await(Notifications(stuck_probes_), kTopLockHeld);
+  }
+  LogWarning("inode {}: a read fails, since the kernel has not accepted that the file is shorter", file.inode.value);
+  co_return Fail(ErrorCode::kIo, "the kernel has an outdated size of the file");
+}
+
 Task<bool> KernelSizes::ProbeOnce(KernelFile& file, client::Attr attr) {
   co_await BeginProbing(file);
   bool may_help = true;
@@ -173,7 +203,7 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lower
   std::function<void()> look = [probe, name, device = fs_.device()] {
     RunWithoutDescriptors([&] {
       probe->runner = static_cast<uint32_t>(ThreadId());
-      probe->seen = SeenBehind(device, name);
+      LookBehind(device, name, probe->sighting);
       probe->runner = 0;
     });
   };
@@ -183,7 +213,8 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lower
   // Wait until the lookup thread ends or is blocked in the kernel. It must be found blocked twice in a row, since it
   // may also block briefly on a lock that has nothing to do with the file. Waiting for a FUSE reply does not count:
   // after the kernel has discarded the size, the thread may wait for the attributes of the mount's root.
-  for (int asleep = 0; !AreDone(sent) && asleep < 2 && std::chrono::steady_clock::now() < begun + kSizeTimeout;) {
+  int asleep = 0;
+  while (!AreDone(sent) && asleep < 2 && std::chrono::steady_clock::now() < begun + kSizeTimeout) {
     co_await notifier.Await(sent, kLookAtThread);
     const bool overdue = std::chrono::steady_clock::now() > begun + kTopLockHeld;
     const uint32_t watched = probe->thread == 0 && overdue ? probe->runner.load() : probe->thread;
@@ -191,24 +222,25 @@ Task<bool> KernelSizes::TryProbe(KernelFile& file, client::Attr attr, bool lower
   }
   probes_.erase(name);
   if (probe->outgrown) co_return true;
+  const Sighting::Stage stage = probe->sighting.stage;
   if (!probe->answered) {
     if (!AreDone(sent)) stuck_probes_.push_back(sent.front());
-    else if (file.size && lowers) file.size->most = fs_.Renewed(attr).size;  // no mount point is reachable, so give up
+    else if (file.size && lowers && stage == Sighting::kUnreachable) file.size->most = fs_.Renewed(attr).size;
     co_return false;
   }
   if (!file.size) co_return false;
   uint64_t& most = file.size->most;
-  // Decide whether the kernel has accepted the new size. If the lookup thread has finished, its statx result shows
-  // that. Otherwise the thread is blocked, either in a further LOOKUP (probe->thread is 0), which proves nothing, or on
-  // a page. It reaches a page beyond the new end only after it has set the size.
-  const bool taken = AreDone(sent) ? probe->seen && probe->seen->size <= most : probe->thread != 0;
+  // Decide whether the kernel has accepted the new size. If the lookup has returned, its result shows that. If the
+  // thread is blocked within the lookup, it waits for a page beyond the new end, which it reaches only after it has set
+  // the size. A thread that is merely late proves nothing.
+  const Seen* seen = stage == Sighting::kSeen ? &probe->sighting.seen : nullptr;
+  const bool taken = seen ? seen->size <= most : stage == Sighting::kLooking && asleep == 2 && probe->thread != 0;
   if (!taken) most = std::max(most, probe->most_before);
   // Only the statx result proves the permissions. If the size rises, Linux 7.3 can block on a page without having set
   // them (in fuse_change_attributes_i).
   const KernelFile::Permissions told = PermissionsOf(probe->attr);
-  if (taken && AreDone(sent) && file.access.permissions == told && probe->seen->permissions == told)
-    file.access.certain = true;
-  co_return AreDone(sent) || taken;
+  if (taken && seen && file.access.permissions == told && seen->permissions == told) file.access.certain = true;
+  co_return stage != Sighting::kLooking || taken;
 }
 
 std::optional<client::Attr> KernelSizes::AnswerProbe(const std::string& name, uint32_t thread) {

@@ -28,8 +28,7 @@ class MountFs;
 // A store, or a probe that lowers the size, may block on a locked page, but only after it has set the size. So callers
 // stop waiting for the thread once it is blocked in the kernel (IsBlocked).
 //
-// Owned by MountFs, and used on the mount's event loop. The caller must keep the KernelFile alive while it waits. No
-// function returns an error.
+// Owned by MountFs, and used on the mount's event loop. The caller must keep the KernelFile alive while it waits.
 class KernelSizes {
  public:
   explicit KernelSizes(MountFs& fs);
@@ -55,6 +54,9 @@ class KernelSizes {
   // Tries, a limited number of times, to lower the kernel's size of the file to the true size, by having a thread of
   // the mount look the file up. Contacts no server, so the caller may delay a lease recall meanwhile.
   Task<void> Lower(KernelFile& file, client::Attr attr);
+  // Like Lower, but tries for longer, and fails if the kernel's size may still be too large. A short read for the page
+  // cache must then fail too. The kernel repeats such a read once before it reports the error to the program.
+  Task<Status> ExpectLowered(KernelFile& file, client::Attr attr);
   // Makes one attempt to set the permissions of `attr` in the kernel. If a direct write may be unfinished
   // (file.IsSettled is false), the caller must first pass `attr` to KernelFiles::Settle. Returns false if another
   // attempt would be useless now.

@@ -156,7 +156,9 @@ Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, 
   if (for_pages && data && !fs.files().IsSized(cached))
     co_await fs.files().PrepareRead(cached, state.attr, offset + PayloadSize(*data));
   if (for_pages && data && PayloadSize(*data) < size) {
-    if (fs.sizes().MayBeTooLong(cached, state.size())) co_await fs.sizes().Lower(cached, state.attr);
+    Status lowered;
+    if (fs.sizes().MayBeTooLong(cached, state.size())) lowered = co_await fs.sizes().ExpectLowered(cached, state.attr);
+    if (!lowered) data = Fail(lowered.error());
     fs.caches().GivesEnd(file->inode(), call.thread());
   }
   if (!data) call.Fail(data.error());

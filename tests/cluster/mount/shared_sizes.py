@@ -182,6 +182,27 @@ class SharedSizes(unittest.TestCase):
     def test_shrinking_beside_a_reader(self) -> None:
         self.check_shrinking(1, reading)
 
+    def test_a_read_gets_no_padding_while_the_kernel_cannot_be_told_of_a_truncation(self) -> None:
+        """The mount's own lookup waits for its top directory, which a frozen mount holds. A chmod meanwhile makes the
+        kernel ignore the size that a short read implies."""
+        with acting_as(ROOT):
+            writer, reader, holder = (self.site.new_mount(source="/public") for _ in range(3))
+            program = self.site.program(reader)
+        file = self.enterContext(open(writer / "cut", "wb", buffering=0))
+        file.write(record(0, 20_000))
+        program.do("import tempfile; fd = os.open('cut', os.O_RDONLY); os.fstat(fd); copy = tempfile.TemporaryFile()")
+        (holder / "takes-the-lease").mkdir()
+        with contextlib.ExitStack() as frozen:
+            with acting_as(ROOT):
+                frozen.enter_context(self.site.frozen(holder.name))
+            file.truncate(RECORD)
+            program.begin("value = os.sendfile(copy.fileno(), fd, 0, 1 << 16)")
+            self.assertFalse(program.answers_within(1), "the read does not wait")
+            os.fchmod(file.fileno(), 0o640)
+            with acting_as(ROOT):
+                frozen.close()
+        self.assertIn(program.answer(), (str(RECORD), "EIO"))
+
     def test_followers_read_no_zeros(self) -> None:
         a = self.open(0)
         with contextlib.ExitStack() as followers:
