@@ -13,7 +13,8 @@ add_library(shoal_fuse STATIC
   fs/kernel_files.cc fs/kernel_files_answers.cc fs/kernel_pages.cc fs/kernel_sizes.cc fs/mount_fs.cc
   fs/database_guard.cc fs/database_guard_berkeley.cc fs/database_guard_lmdb.cc fs/mount_locks.cc fs/mount_tops.cc
   fs/appends.cc fs/closed_locks.cc fs/companions.cc fs/former_holders.cc fs/locked_mappings.cc
-  fs/own_walk.cc fs/pinned_files.cc fs/raced_names.cc fs/rename_sources.cc fs/size_follower.cc fs/working_dirs.cc
+  fs/own_walk.cc fs/pinned_files.cc fs/raced_names.cc fs/rename_sources.cc fs/self_copies.cc
+  fs/size_follower.cc fs/working_dirs.cc
   ops/attr.cc ops/dirs.cc ops/files.cc ops/ioctl.cc ops/locks.cc ops/names.cc ops/ops.cc ops/ranges.cc ops/session.cc
   ops/held_requests.cc ops/key_loan.cc
   handover/handover.cc

@@ -86,6 +86,10 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
 Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_suid_sgid) {
   call.Arm();
   fs.raced().EndRetry(call.thread());
+  if ((info.flags & O_TRUNC) && fs.self_copies().ArePossible()) {
+    const Status apart = co_await fs.self_copies().BeforeTruncating(inode, call.process());
+    if (!apart) co_return void(call.Fail(apart.error()));
+  }
   const uint64_t asked = fs.engine().LeaseClock();
   auto opened = co_await fs.engine().Open(call.cred(), inode, info.flags);
   if (info.flags & O_TRUNC) fs.freshness().Changed(inode);

@@ -142,6 +142,21 @@ std::string ReadProc(uint32_t pid, const char* file) {
   return text;
 }
 
+std::vector<MountEntry> MountsWithOpenInode(uint32_t pid, uint64_t inode) {
+  const std::string process = fmt::format("/proc/{}", pid), line = fmt::format("\nino:\t{}\n", inode);
+  std::string found;
+  std::error_code gone;
+  for (std::filesystem::directory_iterator one(process + "/fdinfo", gone), end; one != end; one.increment(gone)) {
+    const std::string info = ReadProc(pid, ("fdinfo" / one->path().filename()).c_str());
+    if (info.contains(line)) found += info;
+  }
+  if (found.empty()) return {};
+  std::vector<MountEntry> mounts = ReadMountTable(process);
+  std::erase_if(
+      mounts, [&](const MountEntry& one) { return !one.is_shoal() || !found.contains("\nmnt_id:\t" + one.id + "\n"); });
+  return mounts;
+}
+
 std::string ReadProcStatus(uint32_t pid) { return ReadProc(pid, "status"); }
 
 std::optional<uint64_t> RunTime(uint32_t thread) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "client/base/attr.h"
+#include "common/os/mount_info.h"
 #include "fuse/proc/system_call.h"
 
 namespace shoal::fuse {
@@ -36,6 +37,9 @@ bool ParseKillPending(std::string_view status);
 // thread id.
 std::string ReadProc(uint32_t pid, const char* file);
 std::string ReadProcStatus(uint32_t pid);
+// Returns the mounts of Shoal through which the process has a file with this inode number open. It sends them no
+// request. Before Linux 5.14, /proc does not tell the number, and the result is empty.
+std::vector<MountEntry> MountsWithOpenInode(uint32_t pid, uint64_t inode);
 // Returns the CPU time in nanoseconds of a thread that is running or runnable, or 0 if the kernel doesn't count it.
 // Returns nullopt if the thread is sleeping, gone or not visible.
 std::optional<uint64_t> RunTime(uint32_t thread);

@@ -182,6 +182,18 @@ class Mounts(unittest.TestCase):
         self.mount("", "nosharecache")
         self.mount("", "rw", "/a/below")
 
+    @unittest.skipIf(tuple(map(int, os.uname().release.split(".")[:2])) < (5, 14), "/proc does not tell inode numbers")
+    def test_cp_does_not_empty_a_file_that_a_link_has_brought_into_two_mounts(self) -> None:
+        self.cluster.run("mkdir", "shoal:/a", "shoal:/b")
+        a, b, whole = self.mount("", "rw", "/a"), self.mount("", "dirsync", "/b"), self.mount("", "nosharecache")
+        for name in "file", "other":
+            (a / name).write_text(name)
+        os.link(whole / "a/file", whole / "b/file")
+        self.assertIn("busy", subprocess.run(["cp", a / "file", b / "file"], capture_output=True, text=True).stderr)
+        self.assertEqual((a / "file").read_text(), "file")
+        subprocess.run(["cp", a / "other", b / "file"], check=True)
+        self.assertEqual((a / "file").read_text(), "other")
+
     def test_mounts_with_one_client_key_share_a_process(self) -> None:
         self.cluster.run("mkdir", "-p", "shoal:/one/below", "shoal:/other")
         key = self.make_key("one", "--root", "/one")
