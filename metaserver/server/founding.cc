@@ -24,7 +24,7 @@ constexpr std::array<std::string_view, 5> kStateWords = {"settled", "init", "ado
 bool IsOfMetaserver(const std::string& name) {
   static const std::regex kNames(
       R"(db(\.(check|restoring|other|before-restore-.+))?|standby|events(\.chunks)?(\.old)?|events\.history(\.new)?|)"
-      R"(check\.(scrub|durable|gaps)(\.new)?|check-(restore|[0-9A-Za-z]{6}))");
+      R"(check\.[a-z]+(\.new)?|check-(restore|[0-9A-Za-z]{6}))");
   return std::regex_match(name, kNames);
 }
 

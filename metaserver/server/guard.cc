@@ -52,6 +52,7 @@ Status Guard::Prepare() {
   const std::string& data = options_.data_dir;
   options_.may_create = false;
   mark_ = LoadMark(options_);
+  fellows_ = Members();
   founding_ = LoadFounding(files_, data);
   told_ = !options_.join.empty();
   // Ignore an operator's `init` or `adopt` request if it is older than the mark file, which is rewritten at each start.

@@ -74,6 +74,7 @@ class Guard {
   void Refresh();
   Status ExpectDirectory();
   Findings AskNeighbours(const std::vector<Address>& addresses);
+  void AddFellows(const std::vector<Address>& addresses);
   Status ExpectNoPrimary();
   Status ExpectNewestIncarnation();
   std::optional<Witness> FindNewerServer();
@@ -92,7 +93,8 @@ class Guard {
   bool told_ = false;        // whether the operator has set the `join` option
   bool others_run_ = false;  // whether another metaserver answered at a start with an empty data directory
 
-  // The addresses of this cluster's metaservers, as another metaserver has listed them. Used by the watch thread only.
+  // The addresses of this cluster's metaservers, now or before a restore, as the mark file or another metaserver has
+  // listed them. After Watch, used by the watch thread only.
   std::vector<Address> fellows_;
   // When to next ask other servers whether the metadata was restored elsewhere. After Watch, used by
   // the watch thread only.

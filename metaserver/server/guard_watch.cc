@@ -21,7 +21,7 @@ constexpr Duration kGuardLooksEvery = 250ms;
 // How long `shoal health` shows a peer of another cluster or wire version after it connects. One that keeps retrying
 // stays listed.
 constexpr Duration kStrangerShown = 15s;
-constexpr Duration kAskMemberEvery = 1s;
+constexpr Duration kAskMemberEvery = 1s, kOldMetaserverShown = 5s;
 constexpr Duration kStrangerNotedEvery = 600s;
 constexpr Duration kAskServersEvery = 3s, kSeekTwinEvery = 2s;
 constexpr size_t kServersAskedAtOnce = 16, kRefusalsShown = 20;
@@ -203,14 +203,12 @@ Status Guard::ExpectNoPrimary() {
   const Findings findings = AskNeighbours(addresses);
   const MutexLock lock(mutex_);
   for (const Neighbour& other : findings.neighbours) {
-    if (other.cluster == rpc_.cluster() && !other.members.empty()) fellows_ = other.members;
+    if (other.cluster == rpc_.cluster() && !other.members.empty()) AddFellows(other.members);
+    if (other.cluster == rpc_.cluster() && other.incarnation > rpc_.incarnation) AddFellows({other.address});
     if (other.cluster == rpc_.cluster() && other.incarnation != 0 && other.incarnation < rpc_.incarnation) {
       loop_.Sync([&] {
         if (const Result<Parts*> serving = roles_.Serving())
-          (*serving)->file_system.stranger = {
-              fmt::format("the metaserver at {} has the metadata from before the restore, which may be newer: stop it",
-                          other.address.ToString()),
-              Now() + kStrangerShown};
+          (*serving)->file_system.old_metaservers[other.address.ToString()] = Now() + kOldMetaserverShown;
       });
     }
     if (rpc_.standbys || !mark_ || !Supersedes(other, mark_->cluster, rpc_.incarnation)) continue;
@@ -238,15 +236,27 @@ std::optional<Witness> Guard::FindNewerServer() {
   return witness;
 }
 
+void Guard::AddFellows(const std::vector<Address>& addresses) {
+  for (const Address& address : addresses) {
+    if (!std::ranges::contains(fellows_, address)) fellows_.push_back(address);
+  }
+}
+
 // Chunkservers stay with the first metaserver that takes them. So if two were restored, one after the other, they may
-// never hear of the later one.
+// never hear of the later one. The earlier one may not know the later one's address either, so the later one greets it.
+// It greets only former fellows: a trial restore on a spare machine must not stop the real cluster.
 std::optional<Witness> Guard::FindNewerMetaserver() {
-  if (rpc_.standbys || rpc_.incarnation < 2 || options_.meta.size() < 2) return std::nullopt;
-  const Findings findings = AskNeighbours(options_.meta);
+  std::vector<Address> addresses = options_.meta;
+  addresses.append_range(fellows_);
+  if (rpc_.standbys || rpc_.incarnation < 2 || addresses.size() < 2) return std::nullopt;
+  const Findings findings = AskNeighbours(addresses);
   ask_servers_at_ = Now() + kAskServersEvery;
   for (const Neighbour& other : findings.neighbours) {
-    if (other.cluster == rpc_.cluster() && other.incarnation > rpc_.incarnation)
+    if (other.cluster != rpc_.cluster()) continue;
+    if (other.incarnation > rpc_.incarnation)
       return Witness{"the metaserver at " + other.address.ToString(), other.incarnation};
+    if (!other.has_standbys && other.incarnation < rpc_.incarnation && std::ranges::contains(fellows_, other.address))
+      Greet(loop_, rpc_, other.address);
   }
   return std::nullopt;
 }

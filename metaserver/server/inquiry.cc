@@ -132,13 +132,30 @@ Task<void> AskWitnesses(EventLoop& loop, RpcContext& asking, const std::vector<s
   co_await tasks.Join();
 }
 
+Task<void> ConnectOnce(EventLoop& loop, RpcContext& asking, Address address) {
+  Channel channel(loop, asking, std::move(address));
+  (void)co_await channel.Get(kNeighbourTime);
+  co_await channel.Stop();
+}
+
+void Introduce(const RpcContext& own, RpcContext* asking) {
+  asking->key = *own.current_key();
+  asking->name = own.name;
+  asking->cluster_uuid = own.cluster();
+}
+
 }  // namespace
+
+void Greet(EventLoop& loop, const RpcContext& own, const Address& address) {
+  RpcContext greeting;
+  Introduce(own, &greeting);
+  greeting.role = pb::ROLE_METASERVER;
+  RunOn(loop, ConnectOnce(loop, greeting, address));
+}
 
 std::optional<Witness> FindWitness(EventLoop& loop, const RpcContext& own, const std::vector<std::string>& addresses) {
   RpcContext asking;
-  asking.key = *own.current_key();
-  asking.name = own.name;
-  asking.cluster_uuid = own.cluster();
+  Introduce(own, &asking);
   Witness newest{.incarnation = own.incarnation};
   RunOn(loop, AskWitnesses(loop, asking, addresses, &newest));
   return newest.incarnation > own.incarnation ? std::optional(newest) : std::nullopt;

@@ -44,6 +44,10 @@ struct Witness {
 // process for their metaserver. Blocks for up to a second, so don't call it on an event loop.
 std::optional<Witness> FindWitness(EventLoop& loop, const RpcContext& own, const std::vector<std::string>& addresses);
 
+// Connects once, as the metaserver `own`, to the one at `address`, so that it learns of this one. Blocks for up to two
+// seconds, so don't call it on an event loop.
+void Greet(EventLoop& loop, const RpcContext& own, const Address& address);
+
 // Describes a peer for use within a message, such as "chunkserver 'm2' on 10.0.0.2, of cluster UUID,".
 std::string Describe(const Visitor& visitor);
 

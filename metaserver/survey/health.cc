@@ -691,6 +691,14 @@ std::vector<pb::HealthCheck> CheckHealth(const pb::Overview& overview, const Sta
   if (!writable) checks.Add("READ_ONLY", writable.error().message, NextForReadOnly(writable.error()));
   if (restoring) CheckRestoring(WithHeldServersLive(status), checks);
   if (!overview.other_cluster().empty()) checks.Add("OTHER_CLUSTER", overview.other_cluster());
+  for (const std::string& address : overview.old_metaservers()) {
+    checks.Add(
+        "OLD_METASERVER",
+        fmt::format("the metaserver at {} has the metadata from before the restore, which may be newer", address),
+        fmt::format(
+            "on {}: systemctl stop shoal-metaserver && shoal meta set-aside --dir DIR && shoal setup; that makes it a standby, and keeps its metadata in a folder",
+            Address::Parse(address, kMetaPort).value_or(Address()).host));
+  }
   for (const std::string& refusal : overview.other_wire_versions()) checks.Add("OTHER_WIRE_VERSION", refusal);
   if (!newer_backup.empty()) checks.Add("NEWER_BACKUP", newer_backup);
   for (const std::string& loop : crash_loops) checks.Add("METASERVER_FLAPPING", loop);

@@ -175,6 +175,9 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   for (const auto& [refusal, until] : served_.other_wire_versions) {
     if (Now() < until) out->add_other_wire_versions(refusal);
   }
+  for (const auto& [address, until] : served_.old_metaservers) {
+    if (Now() < until) out->add_old_metaservers(address);
+  }
   backups_.Fill(out->mutable_backups());
   cluster_backups_.Fill(out->mutable_cluster_backup());
   scrubber_.Fill(out->mutable_metadata_scrub());

@@ -60,6 +60,8 @@ struct FileSystem {
   Stranger stranger;
   // The refusals of some peers with another wire version, each with the time until which `shoal health` shows it.
   std::map<std::string, SteadyTime> other_wire_versions;
+  // Likewise, the addresses of the metaservers that run with the metadata from before a restore.
+  std::map<std::string, SteadyTime> old_metaservers;
   // Transactions with a higher number than this may have been lost in a crash, so clients replay their requests
   // (sessions/hand_in.h). Reset once that replay has finished.
   std::optional<TxnId> hand_in_above;

@@ -137,7 +137,8 @@ def test_standbys_that_were_only_stopped_are_reported_and_can_be_used() -> None:
     stage.stop(*stage.metaservers)
     file, data = str(world.ROOT / "last"), str(stage.folder / "metaserver-2")
     stage.must("meta", "backup", file, "--dir", data)
-    stage.must("meta", "restore", file, "--to", data, "--move-aside", "--incarnation-above", "2")
+    stage.must("meta", "set-aside", "--dir", data)  # the backup has left a note there
+    stage.must("meta", "restore", file, "--to", data, "--incarnation-above", "2")
     stage.start("metaserver-2")
     await_that("the later file is back", lambda: stage.is_readable("/later"))
 

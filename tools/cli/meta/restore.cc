@@ -195,7 +195,7 @@ int RunMetaRestore(const Arguments& arguments) {
   }
   if (source.is_cluster && !meta::MetadataFormat::IsAlone(header.state_format)) {
     text += fmt::format(
-        "{} To use that instead, stop all metaservers, and run there:\n  shoal meta backup FILE --dir DIR\n  shoal meta restore FILE --to DIR --move-aside --incarnation-above {}\n",
+        "{} To use that instead, stop all metaservers, and run there:\n  shoal meta backup FILE --dir DIR\n  shoal meta restore FILE --to DIR --move-aside --incarnation-above {}\nAfter that, start them all again. 'shoal health' then says how the others become standbys.\n",
         kStandbysAreNewer, restored->incarnation);
   }
   if (!restored->moved_to.empty()) text += fmt::format("The previous metadata was moved to {}.\n", restored->moved_to);

@@ -173,12 +173,35 @@ std::vector<std::string> WithoutMetaserver(const Plan& plan, const Sight& sight)
   return hosts;
 }
 
+std::string HowToRejoin(const std::string& metadata) {
+  return fmt::format(
+      "make it a standby, which keeps its metadata in a folder: systemctl stop shoal-metaserver && shoal meta set-aside --dir {} && shoal setup",
+      Quoted(metadata));
+}
+
+// A metaserver that can't start while another serves the cluster has outdated or damaged metadata.
+void StartOwnMetaserver(Plan& plan, const std::string& metadata) {
+  plan.Start("shoal-metaserver");
+  plan.steps.back().run = [&plan, metadata, start = plan.steps.back().run] {
+    Outcome started = start();
+    if (!started && !metadata.empty() && LookAround(plan))
+      started.error().next =
+          "another metaserver serves; unless 'journalctl -u shoal-metaserver' names another cause, " +
+          HowToRejoin(metadata);
+    return started;
+  };
+}
+
 // Tries to enable standby metaservers. Returns advice for the user if a prerequisite is missing, or an empty string if
-// the caller should go on to wait for the standbys.
-std::string EnableStandbys(const Plan& plan, const Sight& sight) {
+// the caller should go on to wait for the standbys. `metadata` is this machine's directory with metadata, if it has
+// one.
+std::string EnableStandbys(const Plan& plan, const Sight& sight, const std::string& metadata) {
   if (std::ssize(sight.Machines()) < kMetaserversWanted) return "The third server will bring standby metaservers.\n";
   const std::vector<std::string> hosts = WithoutMetaserver(plan, sight);
   if (const auto now = LookAround(plan); now && !now->overview.standbys().members().empty()) return "";
+  // Another metaserver serves, and the one here can't join it with metadata of its own.
+  if (!metadata.empty() && std::ranges::contains(hosts, sight.own_host))
+    return "This machine has metadata from before a restore, so " + HowToRejoin(metadata) + "\n";
   if (!hosts.empty())
     return fmt::format("There are no standby metaservers yet. See 'shoal health', and run 'shoal setup' on {}.\n",
                        FirstOf(hosts));
@@ -202,10 +225,10 @@ std::string PromiseOf(const pb::Overview& overview) {
   return "The metaserver has standbys: any one machine may fail.\n";
 }
 
-Outcome BringStandbys(Plan& plan) {
+Outcome BringStandbys(Plan& plan, const std::string& metadata) {
   TRY_ASSIGN(const Sight before, AwaitSight(plan, "the metaserver", "", [](const Sight&) { return true; }));
   const bool enables = before.overview.standbys().members().empty();
-  const std::string missing = enables ? EnableStandbys(plan, before) : "";
+  const std::string missing = enables ? EnableStandbys(plan, before, metadata) : "";
   plan.advice += missing;
   if (!missing.empty()) return {};
   const auto is_settled = [](const pb::MemberStatus& one) {
@@ -285,6 +308,7 @@ Outcome PlanServer(Plan& plan, const ServerWishes& wishes) {
   const std::string metadata = directory.empty() ? metaserver.Value("data") : wishes.metadata;
   const bool has_metadata =
       !metadata.empty() && (meta::HasState(metadata) || meta::standby::IsMember(RealFiles(), metadata));
+  const std::string own_metadata = has_metadata ? metadata : "";
   TRY_ASSIGN(SettingsFile ssd, LoadSettings(kSsdSettings));
   const bool has_ssd = !wishes.ssd.empty() || !ssd.Value("data").empty();
   if (has_ssd) {
@@ -321,7 +345,7 @@ Outcome PlanServer(Plan& plan, const ServerWishes& wishes) {
     TRY(PlanDirectories(plan, "metaserver", directory, &metaserver));
     plan.Save(metaserver);
     if (standbys) plan.Start("shoal-etcd");
-    plan.Start("shoal-metaserver");
+    StartOwnMetaserver(plan, standbys ? own_metadata : "");
   }
   StartChunkserver(plan, chunkserver, "shoal-chunkserver");
   if (!wishes.ssd.empty())
@@ -332,7 +356,8 @@ Outcome PlanServer(Plan& plan, const ServerWishes& wishes) {
     TRY(PlanStandby(plan, *sight, directory, metaserver));
   }
   if (standbys)
-    plan.Add("if there are three servers, enable standbys, and wait for them", [&plan] { return BringStandbys(plan); });
+    plan.Add("if there are three servers, enable standbys, and wait for them",
+             [&plan, own_metadata] { return BringStandbys(plan, own_metadata); });
   for (int i = 0; sight && !sight->HasRoom() && i < sight->overview.standbys().members_size(); ++i) {
     const pb::MemberStatus& one = sight->overview.standbys().members(i);
     if (one.state() == pb::MemberStatus::AWAY)

@@ -44,9 +44,6 @@ class Reading:
         self.clause = ""
 
     def deeds(self) -> Iterator[Deed]:
-        if older := re.search(r"the metaserver at (\S+) has [^.]*: stop it", self.about):
-            for machine in self._named_in(older[1]):
-                yield from self._typing(machine, "systemctl stop shoal-metaserver")
         for sentence in re.split(r"(?<=[^.])\.(?: +(?=[A-Z])|$)|(?<=\.\.\.) (?=[A-Z])", self.advice):
             applies = True
             for self.clause in re.split(r"; |, (?=or )", sentence.strip()):

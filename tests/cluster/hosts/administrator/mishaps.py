@@ -156,13 +156,6 @@ class Mishaps:
         for machine in everyone:
             machine.is_outdated = machine is not second
             room.type(machine, "systemctl --no-block start shoal-metaserver")
-        self.administrator.follow_advice()
-        room.take_step(second, room.with_disks(RESTORE[-1]), 20)  # the manual's steps to get standbys again
-        for machine in everyone:
-            if machine is not second:
-                room.type(machine, "systemctl stop shoal-metaserver; shoal meta set-aside --dir /var/lib/shoal/metaserver")
-                machine.is_outdated = False
-                room.take_step(machine, "shoal setup", 40)
 
     def temporary_addresses(self) -> None:
         """A server with IPv6 joins while it prefers a temporary address, which is gone after its next boot."""
