@@ -37,8 +37,8 @@ void ChunkRecords::PutWork(View& view, ChunkId chunk) {
 }
 
 void ChunkRecords::SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* record,
-                               const std::vector<pb::ReplicaRecord>& replicas) {
-  Reindex(view, chunk, record, replicas);
+                               const std::vector<pb::ReplicaRecord>& replicas, bool has_data) {
+  Reindex(view, chunk, record, replicas, has_data || record->written());
   record->clear_coding();
   record->clear_parts();
   record->mutable_replicas()->Assign(replicas.begin(), replicas.end());
@@ -47,7 +47,7 @@ void ChunkRecords::SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* recor
 void ChunkRecords::SetParts(View& view, ChunkId chunk, pb::ChunkRecord* record, const pb::Coding& coding,
                             std::vector<pb::ReplicaRecord> parts) {
   std::ranges::sort(parts, {}, &pb::ReplicaRecord::part);
-  Reindex(view, chunk, record, parts);
+  Reindex(view, chunk, record, parts, record->written());
   record->clear_replicas();
   *record->mutable_coding() = coding;
   record->mutable_parts()->Assign(parts.begin(), parts.end());
@@ -58,7 +58,7 @@ void ChunkRecords::SetLostBlocks(View& view, ChunkId chunk, pb::ChunkRecord* rec
   record->mutable_lost_blocks()->Assign(blocks.begin(), blocks.end());
 }
 
-void ChunkRecords::Retire(View& view, ChunkId chunk, pb::ChunkRecord* record, pb::ReplicaRecord piece) {
+void ChunkRecords::Retire(View& view, ChunkId chunk, pb::ChunkRecord* record, pb::ReplicaRecord piece, bool has_data) {
   const ServerId server(piece.server());
   view.Delete(ByServerKey(server, chunk));
   PutDrop(view, chunk, piece, record->version(), true);
@@ -73,11 +73,11 @@ void ChunkRecords::Retire(View& view, ChunkId chunk, pb::ChunkRecord* record, pb
   });
   piece.set_lagging_version(ExpectedVersion(*record, piece));
   piece.set_absent(servers_.IsDead(server.value));
-  if (record->written() && servers_.registry().Find(server)) AddRetired(record, std::move(piece));
+  if (has_data && servers_.registry().Find(server)) AddRetired(record, std::move(piece));
 }
 
 void ChunkRecords::Reindex(View& view, ChunkId chunk, pb::ChunkRecord* record,
-                           const std::vector<pb::ReplicaRecord>& pieces) {
+                           const std::vector<pb::ReplicaRecord>& pieces, bool has_data) {
   for (const pb::ReplicaRecord& r : pieces) {
     const InstanceId instance(r.instance());
     if (!FindRetired(*record, instance)) continue;
@@ -89,7 +89,7 @@ void ChunkRecords::Reindex(View& view, ChunkId chunk, pb::ChunkRecord* record,
     bool stays = std::any_of(pieces.begin(), pieces.end(), [&](const pb::ReplicaRecord& r) {
       return r.server() == before.server() && r.instance() == before.instance();
     });
-    if (!stays) Retire(view, chunk, record, before);
+    if (!stays) Retire(view, chunk, record, before, has_data);
   }
   for (const pb::ReplicaRecord& r : pieces) {
     auto* by_server = view.Put<pb::ByServerRecord>(ByServerKey(ServerId(r.server()), chunk));

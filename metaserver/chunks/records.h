@@ -47,8 +47,10 @@ class ChunkRecords {
 
   // Replaces the chunk's replicas or erasure-coded parts with `replicas`, and updates the index by server. Those that
   // leave the record are scheduled for deletion (retired.h). `record` must be the view's mutable record, with its
-  // version already set.
-  void SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* record, const std::vector<pb::ReplicaRecord>& replicas);
+  // version already set. Pass `has_data` if the replicas are known to have data, which the record learns only when
+  // their first writer commits.
+  void SetReplicas(View& view, ChunkId chunk, pb::ChunkRecord* record, const std::vector<pb::ReplicaRecord>& replicas,
+                   bool has_data = false);
   // Replaces the chunk's replicas or parts with the erasure-coded `parts`. Updates the index and schedules deletions as
   // SetReplicas does, and has the same requirements.
   void SetParts(View& view, ChunkId chunk, pb::ChunkRecord* record, const pb::Coding& coding,
@@ -71,8 +73,9 @@ class ChunkRecords {
   Status DropReference(View& view, ChunkId chunk);
 
  private:
-  void Retire(View& view, ChunkId chunk, pb::ChunkRecord* record, pb::ReplicaRecord piece);
-  void Reindex(View& view, ChunkId chunk, pb::ChunkRecord* record, const std::vector<pb::ReplicaRecord>& pieces);
+  void Retire(View& view, ChunkId chunk, pb::ChunkRecord* record, pb::ReplicaRecord piece, bool has_data);
+  void Reindex(View& view, ChunkId chunk, pb::ChunkRecord* record, const std::vector<pb::ReplicaRecord>& pieces,
+               bool has_data);
 
   Journal& journal_;
   const Chunkservers& servers_;

@@ -239,7 +239,7 @@ Status Recovery::Commit(View& view, const RecoveryRequest& request, const Plan& 
     NoteMissed(plan, &leaving);
     if (leaving.instance() == request.bad.value && !request.absent && !request.damaged) leaving.clear_digest();
   }
-  records_.SetReplicas(view, request.chunk, changed, replicas);
+  records_.SetReplicas(view, request.chunk, changed, replicas, !empty);
   records_.SetLostBlocks(view, request.chunk, changed, plan.lost);
   // Queue the chunk for repair if it has too few or too many replicas. A caller that asked to delete a surplus replica
   // checks for further surplus itself.

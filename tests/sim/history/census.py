@@ -56,20 +56,14 @@ class Census:
         # By chunk and version: the data of an erasure-coded chunk, as seen undamaged in its data parts.
         self._coded: dict[tuple[int, int], Content] = {}
 
-    def note_fault(self, before: list[Piece], after: list[Piece], *, hung: bool = False) -> set[int]:
-        """Compares the replicas and parts before and after a fault. Returns the ids of the writes it has destroyed.
-
-        If a disk has `hung`, it may have finished a write after a recovery had dropped its replica. Shoal never hears
-        of that copy, so replicas of older versions then don't count.
-        """
+    def note_fault(self, before: list[Piece], after: list[Piece]) -> set[int]:
+        """Compares the replicas and parts before and after a fault. Returns the ids of the writes it has destroyed."""
         left, destroyed = by_chunk(after), set()
         for chunk, pieces in by_chunk(before).items():
             if pieces == left[chunk]:
                 continue
             newest = self._newest(pieces)
-            version = max(piece.version for piece in pieces) if hung else 0
-            known = [piece for piece in left[chunk] if piece.part or piece.version >= version]
-            destroyed |= self._right_stamps(pieces, newest) - self._right_stamps(known, newest)
+            destroyed |= self._right_stamps(pieces, newest) - self._right_stamps(left[chunk], newest)
             blocks = (stamps for piece in left[chunk] if not piece.part for stamps in content_of(piece).values())
             self._damaged[chunk] |= collections.Counter(one for stamps in blocks if GARBAGE in stamps for one in stamps)
             for piece in left[chunk]:

@@ -39,8 +39,7 @@ class Checker:
             elsewhere = self.rack.pieces(*(name for name in self.rack.chunkservers if name != server))
             before = self.rack.pieces(server)
             yield
-            after, hung = self.rack.pieces(server), "hung-disk" in self.promise.struck
-            destroyed = self.census.note_fault(elsewhere + before, elsewhere + after, hung=hung)
+            destroyed = self.census.note_fault(elsewhere + before, elsewhere + self.rack.pieces(server))
         self._harmed_disks += 1
         if destroyed:
             verdict.say(f"the fault took the last right copy of the stamps {stamps.runs(sorted(destroyed))}")

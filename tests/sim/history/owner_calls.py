@@ -88,9 +88,9 @@ def expect_limits_kept(rack: Rack) -> None:
     """Checks that no user or group is over its limit. `shoal meta check` verifies elsewhere that the sums are true."""
     shown = rack.ask("quota", "show", f"shoal:{OWNED}", "--users", "--groups")
     verdict.expect("owners" in shown, "failed call", f"the owners can't be listed: {shown}")
-    # A client still stores what it had accepted when its session timed out, although others may have used that room.
-    timed_out = any("the client stopped responding" in rack.log(server) for server in rack.metaservers)
-    limits = [("files", "max_files")] + ([] if timed_out else [("used_bytes", "max_bytes")])
+    # A client still stores what it had accepted when its session timed out, although others may have used that room. Its
+    # writes are unbuffered, so that is at most one write for each such session.
+    timeouts = sum(rack.log(server).count("the client stopped responding") for server in rack.metaservers)
     for owner in shown["owners"]:
-        for used, limit in limits:
-            verdict.expect(owner[limit] is None or owner[used] <= owner[limit], "quota exceeded", str(owner))
+        for used, limit, excess in ("used_bytes", "max_bytes", timeouts * stamps.CELL), ("files", "max_files", 0):
+            verdict.expect(owner[limit] is None or owner[used] <= owner[limit] + excess, "quota exceeded", str(owner))

@@ -34,6 +34,20 @@ def test_disks_that_return_replace_the_last_one() -> None:
     stage.must("meta", "check")
 
 
+def test_a_copy_that_left_during_the_first_write_can_be_accepted() -> None:
+    stage = Stage(3)
+    hung, *others = stage.chunkservers
+    stage.disks[hung].hang()
+    stage.write(size=BLOCK)
+    stage.stop(*others)
+    stage.disks[hung].heal()
+    await_that("the disk finishes the write", lambda: stage.pieces(hung))
+    for server in others:
+        await_that("it is removed", lambda name=server: stage.shoal("remove", name, "--force").returncode == 0)
+    await_that("it is accepted", lambda: stage.shoal("scrub", "--accept-old").returncode == 0 or stage.is_readable())
+    assert stage.is_readable()
+
+
 def test_outdated_copies_give_the_block_that_repair_has_lost() -> None:
     stage = Stage(5)
     stage.write(size=1 << 20)
