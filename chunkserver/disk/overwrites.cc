@@ -92,7 +92,7 @@ Status Overwrites::Write() {
       place = changed_.extract(changed_.begin()).value();
       entry = entries_[place];
     }
-    unsynced_ = true;
+    ++written_;
     Status written = file_->Write(place * sizeof entry, {reinterpret_cast<const uint8_t*>(&entry), sizeof entry});
     if (written) continue;
     const MutexLock lock(mutex_);
@@ -104,11 +104,16 @@ Status Overwrites::Write() {
 
 Status Overwrites::Sync() {
   TRY(Write());
+  uint64_t written = 0;
   {
     const MutexLock writing(writing_);
-    if (!std::exchange(unsynced_, false)) return {};
+    if (synced_ == written_) return {};
+    written = written_;
   }
-  return file_->SyncData();
+  TRY(file_->SyncData());
+  const MutexLock writing(writing_);
+  synced_ = std::max(synced_, written);
+  return {};
 }
 
 }  // namespace shoal

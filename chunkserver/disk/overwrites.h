@@ -57,7 +57,8 @@ class Overwrites {
 
   std::unique_ptr<DiskFile> file_;  // null on a read-only disk
   Mutex writing_;                   // keeps an older state of an entry from being written last; lock before `mutex_`
-  bool unsynced_ SHOAL_GUARDED_BY(writing_) = false;
+  // How many writes of entries have begun, and how many of those are durable.
+  uint64_t written_ SHOAL_GUARDED_BY(writing_) = 0, synced_ SHOAL_GUARDED_BY(writing_) = 0;
 };
 
 }  // namespace shoal

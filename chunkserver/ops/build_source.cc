@@ -116,7 +116,9 @@ Task<Result<std::vector<uint64_t>>> BuildSource::ReadTable(uint32_t number) {
   Result<std::vector<uint64_t>> table = EntriesOf(*reply);
   if (!table) co_return Failed(holder, std::move(table).error());
   holder.answered = true;
-  if (reply->message.times().overwritten_ns() > times_.overwritten_ns()) times_ = reply->message.times();
+  const pb::OverwriteTimes& times = reply->message.times();
+  times_.set_overwritten_ns(std::max(times_.overwritten_ns(), times.overwritten_ns()));
+  times_.set_cut_ns(std::max(times_.cut_ns(), times.cut_ns()));
   co_return table;
 }
 

@@ -11,6 +11,7 @@
 #include <future>
 #include <set>
 
+#include "chunkserver/disk/overwrites.h"
 #include "chunkserver/disk/run_mark.h"
 #include "chunkserver/store/store.h"
 #include "common/base/checksum.h"
@@ -143,6 +144,20 @@ TEST_F(DirectoriesTest, UnfinishedCopiesGoReplicasAreFound) {
   ASSERT_EQ(found->size(), 1u);
   EXPECT_EQ((*found)[0].first, ChunkId{0x107});
   EXPECT_TRUE(std::filesystem::exists(a + "/chunks/07/notes")) << "nothing is deleted because it is unknown";
+}
+
+TEST(OverwritesTest, AFailedSyncIsRepeated) {
+  test::FakeFiles files;
+  Overwrites overwrites;
+  ASSERT_TRUE(overwrites.Open(files, "", false).has_value());
+  pb::OverwriteTimes times;
+  times.set_overwritten_ns(5);
+  overwrites.Note({ChunkId(1), InstanceId(1)}, times);
+  files.fails = [](const std::string& call, const std::string&) { return call == "sync" ? ENOSPC : 0; };
+  EXPECT_FALSE(overwrites.Sync().has_value());
+  EXPECT_FALSE(overwrites.Sync().has_value());
+  files.fails = nullptr;
+  EXPECT_TRUE(overwrites.Sync().has_value());
 }
 
 TEST(RunMarkTest, ARunEndsWhereNoCleanStopWas) {
