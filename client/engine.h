@@ -163,9 +163,9 @@ class Engine {
   // gives those of now, and it is asked once more; null: they are the same. Before Start; outlives Stop.
   using Renew = std::function<Task<std::shared_ptr<const Cred>>(const Cred& refused)>;
   void OnRefused(Renew renew);
-  // Gives the directories at which the caller's users enter the file system, if not at root(). The permissions above
-  // those do not apply to snapshots. It is called after a refusal. Before Start; outlives Stop.
-  using FindTops = std::function<Task<std::vector<InodeId>>()>;
+  // Gives the directories at which one of the caller's users enters the file system, if not at root(). The permissions
+  // above those do not apply to snapshots. It is called after a refusal. Before Start; outlives Stop.
+  using FindTops = std::function<Task<std::vector<InodeId>>(const Cred& user)>;
   void UseTops(FindTops find);
   // Whether what was asked at `since` (a value of LeaseClock) and said of the inode, or of a name in it, is still true
   // and may be cached until Caches::Drop.

@@ -100,7 +100,7 @@ class EngineImpl final : private SessionListener {
   void HearKeepAlive(const pb::KeepAliveResponse& response) override;
   bool IsClosed(InodeId inode) const override;
   Task<std::shared_ptr<const Cred>> RenewCredentials(const Cred& refused) override;
-  Task<void> RenewTops() override;
+  Task<std::vector<InodeId>> TopsOf(const Cred& refused) override;
   using Hear = void (EngineImpl::*)(Request);
   void Postpone(Hear hear, Request request) { postponed_.emplace_back(hear, std::move(request)); }
   Task<void> WriteOut(Request request);

@@ -176,10 +176,9 @@ Task<std::shared_ptr<const Cred>> EngineImpl::RenewCredentials(const Cred& refus
   co_return co_await renew_(refused);
 }
 
-Task<void> EngineImpl::RenewTops() {
-  std::vector<InodeId> tops{root_};
-  if (find_tops) tops = co_await find_tops();
-  core.session.SetTops(std::move(tops));
+Task<std::vector<InodeId>> EngineImpl::TopsOf(const Cred& refused) {
+  if (!find_tops) co_return std::vector<InodeId>{root_};
+  co_return co_await find_tops(refused);
 }
 
 }  // namespace shoal::client

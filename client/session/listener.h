@@ -66,8 +66,9 @@ class SessionListener {
   // Called when the metaserver has denied a request with the credentials `refused`. Returns the calling process's
   // current credentials, or null if no change of them is known.
   virtual Task<std::shared_ptr<const Cred>> RenewCredentials(const Cred& refused) = 0;
-  // The same for a request about snapshots: calls Session::SetTops if the client's mounts have changed.
-  virtual Task<void> RenewTops() = 0;
+  // Called when it has denied a request about snapshots. Returns the directories at which this user enters the file
+  // system (Caller.tops).
+  virtual Task<std::vector<InodeId>> TopsOf(const Cred& refused) = 0;
 
  protected:
   ~SessionListener() = default;

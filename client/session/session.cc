@@ -105,16 +105,12 @@ Task<bool> Session::Renew(ErrorCode refusal, const Cred& cred, CallKind kind, bo
   if (!refused || kind == CallKind::kEarly) co_return false;
   const std::shared_ptr<const Cred> now = co_await listener_.RenewCredentials(cred);
   if (now) FillCaller(caller, *now);
-  if (of_snapshots) co_await listener_.RenewTops();
-  co_return (of_snapshots && NameTops(caller)) || now != nullptr;
-}
-
-bool Session::NameTops(pb::Caller* caller) const {
-  const auto real = tops_ | std::views::transform([this](InodeId top) { return numbers_.RealOf(top).value; });
-  if (std::ranges::equal(real, caller->tops())) return false;
-  caller->clear_tops();
-  for (const uint64_t top : real) caller->add_tops(top);
-  return true;
+  std::vector<InodeId> tops;
+  if (of_snapshots) tops = co_await listener_.TopsOf(now ? *now : cred);
+  for (const InodeId top : tops) {
+    if (const InodeId real = numbers_.RealOf(top); real != kRootInode) caller->add_tops(real.value);
+  }
+  co_return caller->tops_size() > 0 || now != nullptr;
 }
 
 // ---- asynchronous calls ----

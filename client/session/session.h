@@ -76,7 +76,7 @@ class Session {
     CO_TRY_ASSIGN(const SnapshotNumbers::View view, numbers_.Hide(method, &request));
     FillCaller(request.mutable_caller(), cred);
     const bool of_snapshots = view.snapshot != 0 || method == pb::LIST_SNAPSHOTS;
-    if (of_snapshots) NameTops(request.mutable_caller());
+    request.mutable_caller()->clear_tops();
     key_user_.Hide(&request);
     Result<Reply> reply =
         co_await requests_.Send(method, request, request.mutable_caller(), kind, try_time, losses, &cred);
@@ -112,8 +112,6 @@ class Session {
   const Cred& Acting(const Cred& cred) const { return key_user_.Acting(cred); }
   bool IsSquashed(const Cred& acting) const { return key_user_.IsSquashed(acting); }
   SnapshotNumbers& numbers() { return numbers_; }
-  // Sets the directories below which this client's users enter the file system (Caller.tops).
-  void SetTops(std::vector<InodeId> tops) { tops_ = std::move(tops); }
   // Returns how many of this client's requests may wait for locks at the metaserver at once.
   size_t max_waits() const { return terms_.max_waits; }
   // Queues a notice to the metaserver that one open of this inode has been closed.
@@ -206,11 +204,9 @@ class Session {
   static bool IsSynced(const pb::SyncAllResponse&) { return true; }
   static bool IsSynced(const google::protobuf::MessageLite&) { return false; }
   // Handles a request that was denied permission. If the calling process's credentials have changed since, or the
-  // tops of a request that is `of_snapshots`, stores the new ones in `caller` and returns true. The request should then
-  // be sent once more.
+  // request is `of_snapshots` and its user enters below the root, stores that in `caller` and returns true. The request
+  // should then be sent once more.
   Task<bool> Renew(ErrorCode refusal, const Cred& cred, CallKind kind, bool of_snapshots, pb::Caller* caller);
-  // Returns whether that has changed `caller`.
-  bool NameTops(pb::Caller* caller) const;
   Task<Status> OpenSession(std::shared_ptr<Connection> connection);
   pb::OpenSessionRequest OpenRequest();
   void HearTerms(const pb::OpenSessionResponse& response, BootTime asked);
@@ -227,7 +223,6 @@ class Session {
   SteadyTime open_until_{};  // until then, IsStillConnected does not check the socket again
   KeyUser key_user_;
   SnapshotNumbers numbers_;
-  std::vector<InodeId> tops_;
   ClusterClock clock_;
   std::set<InodeId> outer_roots_;
   InodeReservation inodes_;

@@ -116,7 +116,7 @@ MountFs::MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const 
   engine.UseFence(&former_holders_);
   engine.atimes().UseForMount([this](InodeId file) { freshness_.Changed(file); });
   engine.OnRefused([this](const client::Cred& refused) { return creds_.Renew(refused); });
-  engine.UseTops([this] { return tops_.Find(); });
+  engine.UseTops([this](const client::Cred& user) { return tops_.Find(user); });
   metrics.gauge_function("shoal_mount_dirty_bytes", "Written bytes that are not yet on the chunkservers",
                          [&engine] { return static_cast<double>(engine.dirty_bytes()); });
 }

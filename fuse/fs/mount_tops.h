@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "client/base/attr.h"
 #include "common/base/ids.h"
 #include "common/base/task.h"
 
@@ -17,14 +18,16 @@ class MountFs;
 class MountTops {
  public:
   explicit MountTops(MountFs& fs) : fs_(fs) {}
-  Task<std::vector<InodeId>> Find();
+  // Leaves out the mounts that lie in a local directory which `user` may not search. But a user who can reach none has
+  // come through a container's copy of some mount, and gets all.
+  Task<std::vector<InodeId>> Find(client::Cred user);
 
  private:
   Task<InodeId> Resolve(std::string root);
 
   MountFs& fs_;
-  std::map<std::string, InodeId>
-      known_;  // by the mount's id and root; 0 while it is being resolved, or if that has failed
+  // By the mount's id and root; 0 while it is being resolved, or if that has failed.
+  std::map<std::string, InodeId> known_;
 };
 
 }  // namespace shoal::fuse

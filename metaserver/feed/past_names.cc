@@ -102,6 +102,7 @@ Status PastNames::LookUp(View& view, std::span<Question> questions) {
       if (!directory || directory->nlink() == 0) continue;
       const Status way = CheckLiveRights(view, caller_, question.inode, 0);
       if (view.abandoned()) return way;
+      node.exists = true;
       node.listable = way && CheckAccess(caller_, *directory, kRead | kExecute);
       question.directory = InodeId(directory->parent());
     }
@@ -132,7 +133,7 @@ void PastNames::AddLive(InodeId inode, InodeId directory, const std::string& nam
 Task<Status> PastNames::ReadMoves(std::set<InodeId> inodes) {
   for (const InodeId inode : inodes) {
     Node& node = nodes_[inode];
-    node = {.live = std::move(node.live), .listable = node.listable};
+    node = {.live = std::move(node.live), .exists = node.exists, .listable = node.listable};
   }
   Key next = Key(KeyKind::kFeedMove, feed_);
   for (auto wanted = inodes.begin(); wanted != inodes.end();) {
@@ -158,6 +159,7 @@ Task<Status> PastNames::ReadMoves(std::set<InodeId> inodes) {
 // produce many such pairs.
 void PastNames::AddMove(Node& node, uint64_t number, pb::FeedMove move) const {
   auto& moves = node.moves;
+  if (!node.exists) node.listable = IsOpenTo(caller_, move.from().gates());
   const auto later = std::ranges::upper_bound(moves, last_, {}, [](const auto& one) { return one.first; });
   if (number > last_) node.cut |= ++node.later > kLaterMovesRead || moves.end() - later >= std::ptrdiff_t{kLaterMoves};
   if (node.cut) return;

@@ -49,7 +49,8 @@ class PastNames {
     std::vector<pb::FeedPlace> live;  // its current names, as far as they were looked up
     size_t later = 0;                 // how many of its name changes after the page's last record were read
     bool cut = false;                 // it has too many name changes after the page, so the rest were ignored
-    bool listable = true;
+    bool exists = false;              // it is a directory that has a name now
+    bool listable = true;             // now, or else when it was removed
   };
   // A name to look up: the name that `inode` had in `directory` at the time of feed record `number`. If `number` is
   // unset, `inode` is a directory, and its name is wanted at the time of each record of the page.

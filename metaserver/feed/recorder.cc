@@ -160,12 +160,19 @@ Record::Kind KindIn(uint64_t feed, const NameChange& change) {
   return Record::UNLISTED;
 }
 
-void KeepMove(View& view, uint64_t feed, uint64_t number, const NameChange& change) {
+Status KeepMove(View& view, uint64_t feed, uint64_t number, const NameChange& change) {
   auto* move = view.Put<pb::FeedMove>(FeedMoveKey(feed, change.inode, number));
   const Spot::Feed* left = change.from.spot.Find(feed);
   if (left) FillPlace(change.from.spot, change.from.name, 0, move->mutable_from());
   if (change.to.spot.Find(feed)) FillPlace(change.to.spot, change.to.name, 0, move->mutable_to());
-  if (!S_ISDIR(change.type) || !left || !change.to.name || change.to.spot.IsIn(feed)) return;
+  if (!S_ISDIR(change.type) || !left || change.to.spot.IsIn(feed)) return {};
+  if (!change.to.name) {
+    // A removed directory keeps its last permissions. Otherwise removing it would show the names that a chmod has
+    // hidden.
+    TRY_ASSIGN(const pb::InodeRecord* last, view.GetBefore<pb::InodeRecord>(InodeKey(change.inode)));
+    if (last) AddGate(change.inode, *last, kRead | kExecute, move->mutable_from()->mutable_gates());
+    return {};
+  }
   auto* former = view.MutableInode(change.inode)->mutable_former_feeds();
   const auto is_over = [&](const pb::FormerFeed& one) {
     return one.feed() == feed || !IsStillNeeded(view.areas(), one);
@@ -175,6 +182,7 @@ void KeepMove(View& view, uint64_t feed, uint64_t number, const NameChange& chan
   former->erase(std::remove_if(former->begin(), former->end(), is_over), former->end());
   former->Add()->set_feed(feed);
   former->rbegin()->set_until(until);
+  return {};
 }
 
 // Appends the feed record for one name change. `partner` is the other half of an exchange of two names, or null.
@@ -192,9 +200,10 @@ Status RecordName(View& view, uint64_t feed, Record::Kind kind, const NameChange
   if (partner) record.set_other_inode(partner->inode.value);
   if (partner) record.set_other_type(partner->type);
   TRY_ASSIGN(const uint64_t number, Append(view, feed, std::move(record), actor));
-  if (kind != Record::CREATED) KeepMove(view, feed, number, change);
-  if (partner) KeepMove(view, feed, number, *partner);
-  return {};
+  if (kind != Record::CREATED) {
+    TRY(KeepMove(view, feed, number, change));
+  }
+  return partner ? KeepMove(view, feed, number, *partner) : Status();
 }
 
 // Records `changes` in one feed. Removals come before additions, so that a reader can replay the records one by one

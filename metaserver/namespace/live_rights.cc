@@ -208,8 +208,15 @@ Status CheckRightsSinceSnapshot(Driver& driver, Store& store, View& view, const 
   TRY_ASSIGN(const pb::InodeRecord* then, view.GetInode(id));
   // Whoever has moved a file to a closed place must not keep its owner from getting it back.
   if (live && then && MayActAsOwner(caller, *live) && MayActAsOwner(caller, *then)) return {};
+  // The caller has passed the directory that had the file then. If its directories are unknown, only an unchanged ctime
+  // shows that it has not left that one.
+  if (live && then && !live->parent() && !S_ISDIR(live->mode()) && live->ctime_ns() != then->ctime_ns() &&
+      !MayActAsOwner(caller, *live))
+    return Fail(ErrorCode::kAccessDenied, "it has too many hard links to tell who may reach it now");
   if (live) return InLiveTree(view, [&] { return CheckLiveRights(view, caller, id, access); });
   if (!then) return {};
+  if (!then->parent() && !MayActAsOwner(caller, *then))
+    return InLiveTree(view, [&] { return CheckLastRights(view, caller, id, access); });
   SnapshotCheck check{driver, store, view, caller};
   return CheckAnyParent(view, *then, [&](InodeId parent) { return check.CheckRemoved(id, then, parent, access); });
 }

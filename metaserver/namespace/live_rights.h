@@ -2,8 +2,7 @@
 // chmod, or a move to a private place, also closes the old versions.
 //
 // A removed inode keeps its last permissions. Whatever has its name now counts too, since editors save by replacing a
-// file. A user passes an
-// inode that it owns now, as it could change the mode, and the stand-in of one that it owned.
+// file. A user passes an inode that it owns now, as it could change the mode, and the stand-in of one that it owned.
 #pragma once
 
 #include <string>

@@ -59,7 +59,7 @@ class PlayedClient final : client::SessionListener {
   void FillKeepAlive(pb::KeepAliveRequest&) override;
   void HearKeepAlive(const pb::KeepAliveResponse&) override {}
   Task<std::shared_ptr<const client::Cred>> RenewCredentials(const client::Cred&) override { co_return nullptr; }
-  Task<void> RenewTops() override { co_return; }
+  Task<std::vector<InodeId>> TopsOf(const client::Cred&) override { co_return std::vector<InodeId>(); }
 
   EventLoop& loop_;
   const client::ClientOptions options_;

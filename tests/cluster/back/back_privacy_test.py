@@ -11,6 +11,7 @@ import random
 import shutil
 import subprocess
 import sys
+import unittest
 import urllib.error
 import urllib.request
 from collections.abc import Callable
@@ -20,6 +21,7 @@ from support.environment import SEED, needs_root
 from support.privacy_model import PrivacyModel, Tree, words_in
 from support.three_users import STAFF, USERS, acting_as, groups_of
 from support.user_site import UserSite
+from support.users import ANN, BOB
 
 ROUNDS = 20 if os.environ.get("SHOAL_LONG") else 4
 PAGES = ("", "status", "metrics", "healthz", "api/status", "api/overview", "api/events", "api/history")
@@ -198,3 +200,60 @@ def test_nobody_learns_more_than_the_permissions_allow() -> None:
             assert readers.fruitful >= {"through_a_mount_in_a_container", "through_the_trash", "through_a_feed"}
     finally:
         os.umask(before)
+
+
+@needs_root
+class ClosedLater(unittest.TestCase):
+    """Cases that the random changes above don't reach. Ann closes something after Bob could see it."""
+
+    def setUp(self) -> None:
+        self.site = self.enterContext(UserSite(key="cluster"))
+        self.mount = self.site.new_mount()
+        self.public = self.mount / "public"
+        self.site.do(ANN, f"cd {self.public}; mkdir -p ann/inner; echo secret > ann/inner/file")
+
+    def bob_reads(self, path: pathlib.Path) -> str:
+        with acting_as(BOB):
+            return list_or_read(str(path)).strip()
+
+    def test_a_bind_mount_counts_only_while_the_user_can_reach_it(self) -> None:
+        self.site.run("snapshot", "create", self.public, "then")
+        (self.public / "ann").chmod(0o700)
+        (bound := self.site.top / "local/bound").mkdir(parents=True)
+        bound.parent.chmod(0o700)
+        inside = os.open(self.public / "ann/inner", os.O_RDONLY)
+        self.addCleanup(os.close, inside)
+
+        def from_inside() -> str:
+            with acting_as(BOB):
+                return list_or_read(".snapshots/then/file", inside).strip()
+
+        subprocess.run(["mount", "--bind", self.public / "ann/inner", bound], check=True)
+        try:
+            self.assertEqual(from_inside(), "")
+            bound.parent.chmod(0o755)
+            self.assertEqual(self.bob_reads(bound / ".snapshots/then/file"), "secret")
+        finally:
+            subprocess.run(["umount", "--internal-only", bound], check=True)
+        self.assertEqual(from_inside(), "")
+
+    def test_a_file_with_many_links_is_closed_by_a_move(self) -> None:
+        self.site.do(ANN, f"cd {self.public}/ann; mkdir -m 700 closed; for n in $(seq 70); do ln inner/file inner/$n; done")
+        self.site.run("snapshot", "create", self.public, "then")
+        old = self.public / ".snapshots/then/ann/inner/file"
+        self.assertEqual(self.bob_reads(old), "secret")
+        self.site.do(ANN, f"cd {self.public}/ann; mv inner/* closed")
+        self.site.run("sync", self.mount)
+        self.assertEqual(self.bob_reads(old), "")
+        self.assertEqual(self.site.do(ANN, f"cat {old}"), "secret\n")
+
+    def test_removing_a_closed_directory_does_not_open_its_names_in_a_feed(self) -> None:
+        self.site.do(BOB, f"mkdir -m 777 {self.public}/bob")
+        self.site.run("changes", "on", self.public / "bob")
+        key = shutil.copy(self.site.key_file(), self.site.top / "manager.key")
+        os.chown(key, BOB, BOB)
+        listing = f"shoal changes list shoal:/public/bob --meta {self.site.setting('metaserver', 'listen')}"
+        for step, is_shown in ("mkdir dir; touch dir/secret", True), ("chmod 700 dir", False), ("rm -r dir", False):
+            self.site.do(ANN, f"cd {self.public}/bob; {step}")
+            self.site.run("sync", self.mount)
+            self.assertEqual("secret" in self.site.shell(BOB, listing, key).stdout, is_shown, step)
