@@ -124,7 +124,8 @@ class MirrorRounds {
   std::atomic<int64_t> copied_until_ns_{0};  // creation time of the newest mirrored snapshot; 0 if none is known
   std::atomic<bool> failing_{false};
   Metrics metrics_;
-  const std::string labels_ = Label("source", source_.text) + "," + Label("target", target_.text);
+  // Anybody may read the metrics, so these name only the clusters.
+  const std::string labels_ = Label("source", source_.location.prefix) + "," + Label("target", target_.location.prefix);
   Counter& rounds_ = metrics_.counter("shoal_mirror_rounds_total", "Rounds that ended with a verified copy", labels_);
   Counter& failures_ = metrics_.counter("shoal_mirror_failures_total", "Rounds that failed or were refused", labels_);
   Counter& sent_ = metrics_.counter("shoal_mirror_sent_bytes_total", "Bytes of files sent to the target", labels_);

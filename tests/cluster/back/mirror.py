@@ -44,11 +44,15 @@ class Mirror(unittest.TestCase):
         """
         self.assertEqual(self.target.try_start("metaserver", "--session-timeout", "5s").returncode, 0)
 
-    def metric(self, name: str) -> float:
+    def metrics(self) -> list[str]:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         with contextlib.suppress(OSError), opener.open(f"http://{self.http}/metrics", timeout=30) as page:
-            return next(float(line.split()[-1]) for line in page if line.startswith(f"shoal_mirror_{name}{{".encode()))
-        return math.nan
+            return str(page.read().decode()).splitlines()
+        return []
+
+    def metric(self, name: str) -> float:
+        lines = (line for line in self.metrics() if line.startswith(f"shoal_mirror_{name}{{"))
+        return next((float(line.split()[-1]) for line in lines), math.nan)
 
     def test_wrong_input_changes_nothing(self) -> None:
         self.assertIn("--target-key", self.says(3, *self.command[:3]))
@@ -89,6 +93,7 @@ class Mirror(unittest.TestCase):
         self.assertTrue(time.time() - copied <= self.metric("lag_seconds") < math.inf)
         self.source.start("metaserver")
         await_that("a round ends", lambda: self.metric("rounds_total") > 0)
+        self.assertNotRegex("".join(self.metrics()), "/data|/copy", "anybody may read the metrics")
         self.assertLess(self.metric("lag_seconds"), time.time() - copied)
 
         self.target.stop("metaserver")

@@ -42,8 +42,9 @@ def test_a_copy_that_left_during_the_first_write_can_be_accepted() -> None:
     stage.stop(*others)
     stage.disks[hung].heal()
     await_that("the disk finishes the write", lambda: stage.pieces(hung))
+    await_that("it is back", lambda: "DISK_HUNG" not in stage.shoal("health").stdout)
     for server in others:
-        await_that("it is removed", lambda name=server: stage.shoal("remove", name, "--force").returncode == 0)
+        stage.must("remove", server, "--force")
     await_that("it is accepted", lambda: stage.shoal("scrub", "--accept-old").returncode == 0 or stage.is_readable())
     assert stage.is_readable()
 
