@@ -9,6 +9,16 @@
 namespace shoal::client {
 namespace {
 
+Task<Result<Attr>> FetchAttr(Core& core, const Cred& cred, InodeId inode, bool if_no_writer) {
+  pb::GetAttrRequest request;
+  request.set_inode(inode.value);
+  request.set_if_no_writer(if_no_writer);
+  const uint64_t since = core.leases.Now();
+  CO_TRY_ASSIGN(const pb::AttrResponse response,
+                co_await core.session.Call<pb::AttrResponse>(pb::GET_ATTR, request, cred, CallKind::kRead));
+  co_return core.Seen(response.attr(), since);
+}
+
 // The inode is gone, or not for this caller.
 bool IsOutOfReach(ErrorCode code) {
   return code == ErrorCode::kStale || code == ErrorCode::kNotFound || code == ErrorCode::kAccessDenied ||
@@ -26,24 +36,12 @@ Task<Result<Attr>> Engine::GetAttr(const Cred& cred, InodeId inode) {
     CO_TRY_ASSIGN(const Attr directory, co_await GetAttr(cred, OriginOf(inode).inode));
     co_return SnapshotLists::AttrOf(inode, directory);
   }
-  pb::GetAttrRequest request;
-  request.set_inode(inode.value);
-  const uint64_t since = impl_->core.leases.Now();
-  Result<pb::AttrResponse> response =
-      co_await impl_->core.session.Call<pb::AttrResponse>(pb::GET_ATTR, request, cred, CallKind::kRead);
-  if (!response) co_return Fail(std::move(response).error());
-  co_return impl_->core.Seen(response->attr(), since);
+  co_return co_await FetchAttr(impl_->core, cred, inode, false);
 }
 
 Task<Result<Attr>> Engine::GetAttrIfNoWriter(const Cred& cred, InodeId inode) {
   CO_TRY(impl_->core.CheckNoWriter(inode));
-  pb::GetAttrRequest request;
-  request.set_inode(inode.value);
-  request.set_if_no_writer(true);
-  const uint64_t since = impl_->core.leases.Now();
-  CO_TRY_ASSIGN(const pb::AttrResponse response,
-                co_await impl_->core.session.Call<pb::AttrResponse>(pb::GET_ATTR, request, cred, CallKind::kRead));
-  co_return impl_->core.Seen(response.attr(), since);
+  co_return co_await FetchAttr(impl_->core, cred, inode, true);
 }
 
 namespace {

@@ -33,8 +33,9 @@ constexpr Duration kForgetServer = 600s;
 constexpr int64_t kSeconds = 1'000'000'000;
 // A key's time of last use is written to disk only when it has advanced by more than this.
 constexpr int64_t kSeenStep = 3600 * kSeconds;
-// How long a revoked key's record is kept, so that its users are told why they are refused.
+// How long a revocation waits for the chunkservers to store it.
 constexpr Duration kRevocationStored = 5s, kRevocationPoll = 50ms;
+// How long a revoked key's record is kept, so that its users are told why they are refused.
 constexpr int64_t kKeepRevoked = 24 * 3600 * kSeconds;
 constexpr int64_t kKeepExpired = 30 * 24 * 3600 * kSeconds;
 constexpr int64_t kSoon = 14 * 24 * 3600 * kSeconds;

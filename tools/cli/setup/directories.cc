@@ -36,19 +36,17 @@ Status MakeForServers(const std::string& directory) {
   return {};
 }
 
-// Returns the line of a chunkserver's data directory that says whose it is, or "" if it is not in a cluster yet.
-std::string ServerOf(const std::string& directory) {
-  const std::string identity = ReadSmallFile(RealFiles(), directory + "/identity").value_or("");
-  const size_t begin = identity.find("\nserver ");
-  if (begin == identity.npos || identity.contains("\ncluster -")) return "";
-  return identity.substr(begin, identity.find('\n', begin + 1) - begin);
+// Returns whose data directory this is, or "" if it is not in a cluster yet.
+std::string MemberOf(const std::string& directory) {
+  const DirectoryIdentity identity = IdentityIn(directory);
+  return identity.cluster_uuid.empty() ? "" : identity.server_uuid;
 }
 
 // A chunkserver does not start with the directories of two servers.
 Outcome CheckSameServer(const std::string& directory, const std::vector<std::string>& known) {
-  const std::string server = ServerOf(directory);
+  const std::string server = MemberOf(directory);
   for (const std::string& other : known) {
-    if (const std::string own = ServerOf(other); server.empty() || own.empty() || own == server) continue;
+    if (const std::string own = MemberOf(other); server.empty() || own.empty() || own == server) continue;
     return Refusal(
         fmt::format("{} has the data of another chunkserver than {}, and one server can't use both", directory, other),
         fmt::format("to serve that data, put all disks of its server into a machine without a chunkserver, and run "
@@ -106,6 +104,10 @@ Outcome PlanNewDirectory(Plan& plan, const std::string& server, const std::strin
 }
 
 }  // namespace
+
+DirectoryIdentity IdentityIn(const std::string& directory) {
+  return ReadIdentity(RealFiles(), directory).value_or(std::nullopt).value_or(DirectoryIdentity());
+}
 
 std::vector<std::string> DirectoriesIn(const SettingsFile& file) {
   std::vector<std::string> directories = file.List("data");

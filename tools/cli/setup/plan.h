@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "common/cluster/identity.h"
 #include "tools/cli/cluster.h"
 #include "tools/cli/command.h"
 #include "tools/cli/setup/settings_file.h"
@@ -57,6 +58,8 @@ Outcome PlanDirectories(Plan& plan, const std::string& server, const std::vector
 Outcome CheckHidesNoData(const Plan& plan, const std::string& mountpoint);
 // Returns the absolute paths of the data directories in `file`, without any ":capacity=" suffix.
 std::vector<std::string> DirectoriesIn(const SettingsFile& file);
+// Returns whose data directory this is. The result is empty if no chunkserver has used it.
+DirectoryIdentity IdentityIn(const std::string& directory);
 // AwaitLateKey and CheckLateKey handle a cluster key that arrives late on standard input (Plan::key_may_come). Both
 // fail if what arrives is not the key already installed. AwaitLateKey waits only if the plan adds data directories: up
 // to 15 s, or up to 120 s if the terminal is prompting for a password. CheckLateKey waits up to `timeout`. Defined in

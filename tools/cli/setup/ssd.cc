@@ -2,7 +2,6 @@
 #include <fmt/format.h>
 
 #include <filesystem>
-#include <sstream>
 
 #include "common/base/limits.h"
 #include "common/daemon/capacity.h"
@@ -40,23 +39,13 @@ std::string WithSsdPort(const std::string& address) {
   return Address{Address::Parse(address, kChunkPort).value_or(Address()).host, kSsdPort}.ToString();
 }
 
-// Returns the line of the directory's identity file that names its chunkserver, or an empty string if no chunkserver
-// has used the directory.
-std::string ServerOf(const std::string& directory) {
-  std::istringstream identity(ReadTextFile(directory + "/identity").value_or(""));
-  for (std::string line; std::getline(identity, line);) {
-    if (line.starts_with("server ")) return line;
-  }
-  return "";
-}
-
 Outcome CheckApart(const SettingsFile& first, const SettingsFile& ssd) {
   for (const std::string& solid : DirectoriesIn(ssd)) {
     for (const std::string& other : DirectoriesIn(first)) {
       const std::string a = BehindLinks(solid) + "/", b = BehindLinks(other) + "/";
       if (!a.starts_with(b) && !b.starts_with(a)) continue;
       std::string next = "name each disk once: an SSD after --ssd, and the others without";
-      if (!ServerOf(other).empty())
+      if (!IdentityIn(other).server_uuid.empty())
         next = fmt::format(
             "to move that disk to the SSD tier, empty it with 'shoal drain', delete its line in {}, restart the chunkserver, and name a new directory on it",
             first.path());
@@ -65,7 +54,7 @@ Outcome CheckApart(const SettingsFile& first, const SettingsFile& ssd) {
     for (const std::string& other : DirectoriesIn(first)) {
       // Refuse directories that carry the same server identity: the two chunkservers would keep displacing each other
       // in the cluster.
-      if (!ServerOf(solid).empty() && ServerOf(solid) == ServerOf(other))
+      if (!IdentityIn(solid).server_uuid.empty() && IdentityIn(solid).server_uuid == IdentityIn(other).server_uuid)
         return Refusal(fmt::format("{} and {} have the data of one chunkserver, which can't be split", solid, other),
                        "name a new directory on that disk");
     }
