@@ -330,8 +330,7 @@ Result<Descriptor> MountProcess::MakeDetached(const std::string& device) {
 // this process does.
 Result<Descriptor> MountProcess::MakeOnDevice(bool attaches) {
   if (geteuid() != 0) return Fail(ErrorCode::kNotPermitted, "the mount is not root's");
-  // A supervisor keeps the mount's descriptors while no worker runs, and every sync(2) would wait that long.
-  if (!options_.socket.empty() || LEFT_OUT("mount:device")) return Fail(ErrorCode::kNotSupported, "it has --socket");
+  if (LEFT_OUT("mount:device")) return Fail(ErrorCode::kNotSupported, "a test has left the device out");
   HandoverFds kept;
   TRY_ASSIGN(std::unique_ptr<SyncDevice> device, SyncDevice::Make(&kept));
   TRY_ASSIGN(Descriptor fuse, MakeDetached(device->number()));

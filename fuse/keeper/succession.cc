@@ -29,7 +29,8 @@ Result<HandoverFds> InheritedFds(uint32_t count) {
   for (int fd = kFirstInherited; fds.size() < count; ++fd) {
     struct stat st {};
     const bool inherited = fcntl(fd, F_GETFD) == 0 && fstat(fd, &st) == 0;
-    if (!inherited || count < 2 || (st.st_mode & S_IFMT) != (fds.empty() ? S_IFCHR : S_IFREG)) {
+    const bool fits = fds.empty() ? S_ISCHR(st.st_mode) : fds.size() >= kHandoverFds || S_ISREG(st.st_mode);
+    if (!inherited || count < 2 || !fits) {
       return Fail(ErrorCode::kInvalidArgument,
                   fmt::format("--inherit {}: descriptor {} is not what a mount's socket gives", count, fd));
     }

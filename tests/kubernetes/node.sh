@@ -20,7 +20,7 @@ await() {
 protect_the_machine() {
 	# This mount namespace has copies of the host's Shoal mounts. Detach them, or they would keep those mounts alive
 	# after the host has unmounted them.
-	findmnt -ln -o TARGET -t fuse.shoal | xargs -r -d '\n' umount --lazy --no-canonicalize || true
+	findmnt -ln -o TARGET -t fuse.shoal,fuseblk.shoal | xargs -r -d '\n' umount --lazy --no-canonicalize || true
 	findmnt -lnR -o TARGET /sys/fs/cgroup | xargs -d '\n' -n 1 mount -o remount,bind,ro
 	mkdir lib sysctl
 	mount --bind lib /var/lib

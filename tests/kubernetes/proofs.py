@@ -153,7 +153,7 @@ def deletion() -> None:
     kubectl("delete", "pod,pvc,volumesnapshot", "--all")
     retained = get("/api/v1/persistentvolumes/undeleted")["spec"]["csi"]["volumeHandle"].rpartition("/")[2]
     until("the volumes are gone", lambda: as_driver("ls", "shoal:/volumes").split() == [retained])
-    until("nothing is mounted", lambda: "fuse.shoal" not in Path("/proc/mounts").read_text())
+    until("nothing is mounted", lambda: ".shoal " not in Path("/proc/mounts").read_text())
 
 
 def s3() -> None:

@@ -115,7 +115,7 @@ func evictMounts(t testing.TB) {
 		for _, client := range listed.Clients {
 			if strings.HasPrefix(client.Name, "mount:") {
 				// May fail if the session has just ended.
-				exec.Command("shoal", "evict", client.Session, "--config", config).Run()
+				exec.Command("shoal", "evict", client.Session, "--no-wait", "--config", config).Run()
 				return false
 			}
 		}

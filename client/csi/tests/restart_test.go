@@ -213,6 +213,7 @@ func TestPodsDoNotHangForEverWithoutASupervisor(t *testing.T) {
 	request, deleted := m.use(id, "timeout=2s"), m.use(id)
 	m.publish(request)
 	m.publish(deleted)
+	must(t, os.WriteFile(request.TargetPath+"/unsynced", nil, 0o644)) // The unmount will wait for the mount's loop device.
 	m.supervisor.kill()
 	m.publish(deleted) // The mount's process is dead, but neither republishing nor unpublishing may block on it.
 	m.unpublish(deleted)

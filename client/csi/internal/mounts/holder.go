@@ -129,7 +129,7 @@ func (h *Holder) tend(orphaned map[Mount]time.Time) {
 		} else if since, known := orphaned[m]; !known {
 			orphaned[m] = time.Now()
 		} else if spec, _ := m.Spec(); time.Since(since) > spec.Timeout() {
-			giveUp(m)
+			go giveUp(m) // unmounting waits for the mount's loop device until this loop has closed the descriptors
 		}
 	}
 }

@@ -21,7 +21,8 @@ func ReadTable() (Table, error) {
 	all, err := mountinfo.GetMounts(nil)
 	table := Table{}
 	for _, one := range all {
-		table[one.Mountpoint] = Entry{one.FSType == "fuse.shoal", unix.Mkdev(uint32(one.Major), uint32(one.Minor))}
+		isShoal := one.FSType == "fuseblk.shoal" || one.FSType == "fuse.shoal" // the latter if it has no loop device
+		table[one.Mountpoint] = Entry{isShoal, unix.Mkdev(uint32(one.Major), uint32(one.Minor))}
 	}
 	return table, err
 }
