@@ -11,6 +11,9 @@ constexpr uint64_t kLeastTurn = 16;
 // An entry is light if it has less than this fraction of its holder's mean. So the others have most of the weight.
 constexpr uint64_t kLightEntry = 4;
 
+// Weights come from users' file sizes, so their sum must not wrap around.
+void AddWeight(uint64_t* sum, uint64_t weight) { *sum += std::min(weight, UINT64_MAX - *sum); }
+
 // Returns the key with the largest value, and by how much that exceeds the next. `weights` must not be empty.
 template <typename Name>
 std::pair<Name, uint64_t> LeaderOf(std::map<Name, uint64_t> weights) {
@@ -26,17 +29,16 @@ std::pair<Name, uint64_t> LeaderOf(std::map<Name, uint64_t> weights) {
 void TrashShares::Add(Holder holder, uint64_t weight) {
   if (weight == 0) return;
   Share& share = shares_[holder];
-  share.weight += std::min(weight, UINT64_MAX - share.weight);
+  AddWeight(&share.weight, weight);
   ++share.entries;
 }
 
 std::optional<TrashShares::Turn> TrashShares::Next() const {
   if (shares_.empty()) return std::nullopt;
   std::map<uint32_t, uint64_t> users;
-  for (const auto& [holder, share] : shares_)
-    users[holder.uid] += std::min(share.weight, UINT64_MAX - users[holder.uid]);
+  for (const auto& [holder, share] : shares_) AddWeight(&users[holder.uid], share.weight);
   for (const auto& [user, bytes] : postponed_) {
-    if (users.contains(user)) users[user] += std::min(bytes, UINT64_MAX - users[user]);
+    if (users.contains(user)) AddWeight(&users[user], bytes);
   }
   const auto [uid, over_others] = LeaderOf(std::move(users));
   std::map<Holder, uint64_t> own;
