@@ -49,6 +49,9 @@ std::optional<uid_t> PeerUserOf(int fd) {
   request.body.sdiag_protocol = IPPROTO_TCP;
   inet_diag_sockid& id = request.body.id;
   id.idiag_cookie[0] = id.idiag_cookie[1] = INET_DIAG_NOCOOKIE;
+  // A socket that is bound to an interface is found only under that. Others are found under any.
+  constexpr uint32_t kLoopback = 1;
+  id.idiag_if = there.any.sa_family == AF_INET6 && there.v6.sin6_scope_id ? there.v6.sin6_scope_id : kLoopback;
   CopyEnd(there, id.idiag_src, &id.idiag_sport);
   CopyEnd(here, id.idiag_dst, &id.idiag_dport);
   struct {

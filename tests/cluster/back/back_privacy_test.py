@@ -9,6 +9,7 @@ import os
 import pathlib
 import random
 import shutil
+import socket
 import subprocess
 import sys
 import unittest
@@ -200,6 +201,16 @@ def test_nobody_learns_more_than_the_permissions_allow() -> None:
             assert readers.fruitful >= {"through_a_mount_in_a_container", "through_the_trash", "through_a_feed"}
     finally:
         os.umask(before)
+
+
+@needs_root
+def test_root_is_known_on_a_socket_that_is_bound_to_an_interface() -> None:
+    with UserSite() as site, socket.socket() as asking:
+        host, _, port = site.setting("metaserver", "http").rpartition(":")
+        asking.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
+        asking.connect((host, int(port)))
+        asking.sendall(b"GET /status HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        assert b" 200 " in asking.recv(20)
 
 
 @needs_root
