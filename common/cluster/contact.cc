@@ -24,7 +24,9 @@ bool IsEveryAddress(std::string_view host) { return host == "::" || host == "0.0
 std::string OpeningOf(std::string_view port) {
   const std::string number(port);
   const std::string rule = "insert rule inet filter input tcp dport " + number + " accept";
-  return "nft " + rule + " && echo '" + rule + "' >> /etc/nftables.conf (with ufw: ufw allow " + number +
+  // Unlike `echo >>`, sed ends an unfinished last line first. A broken file would leave the next boot without a
+  // firewall.
+  return "nft " + rule + " && sed -i '$a " + rule + "' /etc/nftables.conf (with ufw: ufw allow " + number +
          "/tcp; with firewalld: firewall-cmd --permanent --add-port=" + number + "/tcp && firewall-cmd --reload)";
 }
 

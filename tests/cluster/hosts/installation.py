@@ -26,7 +26,7 @@ class Hook(h.BaseHTTPRequestHandler):
         print(self.rfile.read(int(self.headers["Content-Length"])).decode(), file=open("hook", "a"), flush=True)
         self.send_response(400 if "refuses" in self.path else 200)
         self.end_headers()
-        self.wfile.write(b"Unknown Webhook" * ("refuses" in self.path))
+        self.wfile.write(b"Unknown Webhook" * ("refuses" in self.path) + b"Message delivery failed" * ("drops" in self.path))
 server = h.HTTPServer(("127.0.0.1", 80), Hook)
 open("hook", "w")
 server.serve_forever()
@@ -165,7 +165,10 @@ class Room:
 
         host.run("rm /etc/shoal/notify")
         assert "Unknown Webhook" in host.run("! shoal setup --notify http://127.0.0.1/refuses 2>&1")
-        assert "All is well" in posted_to("/api/webhooks/1/token")["content"]
+        host.run("rm -f /etc/shoal/notify")
+        assert "delivery failed" in host.run("! shoal setup --notify http://127.0.0.1/webhookb2/drops 2>&1")
+        for path in "/api/webhooks/1/token", "/api/v10/webhooks/1/token":
+            assert "All is well" in posted_to(path)["content"]
         card = posted_to("/workflows/1/triggers/manual/paths/invoke?api-version=1&sig=%2F")["attachments"][0]["content"]
         assert card["type"] == "AdaptiveCard" and "All is well" in card["body"][0]["text"]
 

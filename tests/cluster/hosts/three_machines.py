@@ -53,6 +53,7 @@ def check_firewall(servers: list[Host], client: Host) -> None:
     client.run("echo goes on > /mnt/shoal/while-closed && sync /mnt/shoal/while-closed")
     opening = re.search(r"on m3: (nft .*?) \(", said)
     assert opening, said
+    closed.run("truncate -s -1 /etc/nftables.conf")  # an editor may leave the last line without its end
     closed.run(opening.group(1))
     assert "tcp dport 7610 accept" in closed.run("nft -f /etc/nftables.conf && nft list ruleset"), "as after a boot"
     await_well(client)

@@ -24,7 +24,7 @@ TEST(Contact, SaysWhatToTypeWhere) {
   EXPECT_EQ(
       next(ErrorCode::kUnavailable, kNoAnswer, far),
       "check that m1 is running, and open the port there: nft insert rule inet filter input tcp dport 7600 "
-      "accept && echo 'insert rule inet filter input tcp dport 7600 accept' >> /etc/nftables.conf (with ufw: ufw allow 7600/tcp; with firewalld: firewall-cmd --permanent --add-port=7600/tcp && firewall-cmd --reload)" +
+      "accept && sed -i '$a insert rule inet filter input tcp dport 7600 accept' /etc/nftables.conf (with ufw: ufw allow 7600/tcp; with firewalld: firewall-cmd --permanent --add-port=7600/tcp && firewall-cmd --reload)" +
           moved);
   EXPECT_EQ(next(ErrorCode::kUnavailable, kConnectionRefused, far),
             "on m1: systemctl start shoal-metaserver; if it runs, it takes connections from other machines when "

@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <regex>
+
 #include "common/base/printable.h"
 #include "common/daemon/child.h"
 #include "common/daemon/server_main.h"
@@ -21,18 +23,24 @@ constexpr char kScriptHead[] = R"(#!/bin/sh
 constexpr char kMailLines[] = R"(exec mail -s "Shoal: $2" {}
 )";
 // The script lines that call a webhook. The URL is a secret, so curl gets it on standard input, not as an argument that
-// other users could see. A redirect counts as a failed delivery.
+// other users could see. A redirect counts as a failed delivery. So does the text with which the connectors of Teams
+// report one, under the status 200.
 constexpr char kWebhookLines[] = R"script(text=$(printf '%s' "$2" | sed 's/[\\"]/\\&/g')
 body=$(printf '{}' "Shoal: $text")
-exec curl -sSgL --fail-with-body --max-redirs 0 -H 'Content-Type: application/json' -d "$body" --config - <<'END'
+answer=$(curl -sSgL --fail-with-body --max-redirs 0 -H 'Content-Type: application/json' -d "$body" --config - <<'END'
 url = {}
 END
+)
+status=$?
+printf '%s\n' "$answer"
+case $answer in *'delivery failed'*) exit 1 ;; esac
+exit $status
 )script";
 
 // Returns the JSON that the service behind `url` takes, with %s for the message. The services have many host names, so
 // go by the paths of their URLs.
 std::string_view BodyFor(const std::string& url) {
-  if (url.contains("/api/webhooks/") && !url.ends_with("/slack"))  // Discord
+  if (std::regex_search(url, std::regex("/api/(v[0-9]+/)?webhooks/")) && !url.ends_with("/slack"))  // Discord
     return R"({"content": "%s", "allowed_mentions": {"parse": []}})";
   if (url.contains("/triggers/manual/") || url.contains("/webhookb2/"))  // Teams
     return R"({"type": "message", "attachments": [{"contentType": "application/vnd.microsoft.card.adaptive", )"

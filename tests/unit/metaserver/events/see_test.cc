@@ -320,7 +320,7 @@ TEST(HealthTest, NamesBothEndsOfABrokenPathAndWhatOpensIt) {
             "m1 (10.0.0.1), mount:/mnt (10.0.0.9) can't connect to chunkserver m3 at 10.0.0.3:7610: no answer in time");
   EXPECT_EQ(
       checks[0].next(),
-      "on m3: nft insert rule inet filter input tcp dport 7610 accept && echo 'insert rule inet filter input tcp dport 7610 accept' >> /etc/nftables.conf (with ufw: ufw allow 7610/tcp; with firewalld: firewall-cmd --permanent --add-port=7610/tcp && firewall-cmd --reload)");
+      "on m3: nft insert rule inet filter input tcp dport 7610 accept && sed -i '$a insert rule inet filter input tcp dport 7610 accept' /etc/nftables.conf (with ufw: ufw allow 7610/tcp; with firewalld: firewall-cmd --permanent --add-port=7610/tcp && firewall-cmd --reload)");
   overview.mutable_status()->clear_broken_paths();
   add("m1", "10.0.0.1", "no answer from a router", ErrorReason::kConnectionRefused);
   EXPECT_NE(CheckHealth(overview, {}, false)[0].next().find("advertise"), std::string::npos);
