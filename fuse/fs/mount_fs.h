@@ -34,7 +34,6 @@
 #include "fuse/fs/pinned_files.h"
 #include "fuse/fs/raced_names.h"
 #include "fuse/fs/rename_sources.h"
-#include "fuse/fs/self_copies.h"
 #include "fuse/fs/size_follower.h"
 #include "fuse/fs/working_dirs.h"
 #include "fuse/kernel/dir_packer.h"
@@ -171,7 +170,6 @@ class MountFs {
   FormerHolders& former_holders() { return former_holders_; }
   Companions& companions() { return companions_; }
   DatabaseGuard& databases() { return databases_; }
-  SelfCopies& self_copies() { return self_copies_; }
   PinnedFiles& pins() { return pins_; }
   RacedNames& raced() { return raced_; }
   RenameSources& rename_sources() { return rename_sources_; }
@@ -323,7 +321,6 @@ class MountFs {
   FormerHolders former_holders_{*this};
   Companions companions_{engine_};
   DatabaseGuard databases_{*this, loop_, engine_};
-  SelfCopies self_copies_{*this};
   PinnedFiles pins_{*this};
   RacedNames raced_{*this};
   RenameSources rename_sources_{*this};

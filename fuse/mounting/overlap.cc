@@ -30,9 +30,9 @@ bool IsSnapshot(const std::string& path) { return path.contains(fmt::format("/{}
 // The source of a mount with fsname may say anything. If it names no directory, this assumes the widest.
 std::string PathOf(const MountEntry& mount) { return Normal(ParseMountSource(mount.source).value_or({}).subdir); }
 
-// Another user's mount does not count, so that nobody can keep others from mounting.
-bool IsWithinReach(const MountEntry& mount) {
-  return mount.owner == geteuid() || (mount.owner == 0 && mount.allow_other);
+// Returns whether some user can enter both `other` and the new mount.
+bool HaveCommonUser(const MountEntry& other, const MountOptions& options) {
+  return other.owner == geteuid() || other.allow_other || options.allow_other.value_or(geteuid() == 0);
 }
 
 bool Overlaps(const MountEntry& other, const KeyTree& tree, const std::string& path) {
@@ -67,7 +67,7 @@ Status CheckOverlap(const MountOptions& options, const KeyTree& tree, const std:
   const std::string path = Normal(options.subdir);
   if (!options.share || IsSnapshot(path)) return {};
   for (const MountEntry& other : ReadMountTable()) {
-    if (!other.is_shoal() || other.device == device || !IsWithinReach(other)) continue;
+    if (!other.is_shoal() || other.device == device || !HaveCommonUser(other, options)) continue;
     if ((options.read_only && other.options.starts_with("ro")) || !Overlaps(other, tree, path)) continue;
     return Fail(ErrorCode::kBusy,
                 fmt::format("{} can't share a process with the mount at {}, as {}. cp and mv would destroy a file that "

@@ -30,7 +30,7 @@ Task<Descriptor> LockMounting(EventLoop& loop, const MountOptions& options, cons
 // Returns the tags under which a mount's process must be found for CheckOverlap (ControlSocket::Listen). There are none
 // with nosharecache, by which the user accepts the risk.
 std::vector<std::string> OverlapTags(const MountOptions& options, const KeyTree& tree);
-// Fails with kBusy if this user can reach files of the new mount through a mount of another device than `device`, and
+// Fails with kBusy if a user can reach files of the new mount through a mount of another device than `device`, and
 // either is writable. `why` is the result of WhyNotShared. It touches no mount.
 //
 // A confined key does not know where its directory lies. So that directory is taken to overlap every mount of an

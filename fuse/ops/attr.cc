@@ -9,6 +9,7 @@
 #include "common/base/limits.h"
 #include "common/cluster/acl.h"
 #include "fuse/fs/convert.h"
+#include "fuse/fs/self_copies.h"
 #include "fuse/ops/ops.h"
 #include "fuse/proc/files.h"
 
@@ -63,6 +64,10 @@ Op Setattr(MountFs& fs, Call call, InodeId inode, client::AttrChange change, Fil
   if (file && change.size && co_await IsOldSize(fs, *file, call.thread())) {
     call.Error(EINTR);
     co_return;
+  }
+  if (change.size == 0) {
+    const Status apart = co_await CheckNoSelfCopy(fs, inode, call.process());
+    if (!apart) co_return void(call.Fail(apart.error()));
   }
   client::Handle* handle = file ? file->handle.get() : nullptr;
   if (file && change.size) {

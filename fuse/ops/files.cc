@@ -12,6 +12,7 @@
 #include "common/base/log.h"
 #include "common/base/loop_pool.h"
 #include "fuse/fs/file_change.h"
+#include "fuse/fs/self_copies.h"
 #include "fuse/ops/ops.h"
 
 namespace shoal::fuse {
@@ -86,8 +87,8 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
 Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_suid_sgid) {
   call.Arm();
   fs.raced().EndRetry(call.thread());
-  if ((info.flags & O_TRUNC) && fs.self_copies().ArePossible()) {
-    const Status apart = co_await fs.self_copies().BeforeTruncating(inode, call.process());
+  if (info.flags & O_TRUNC) {
+    const Status apart = co_await CheckNoSelfCopy(fs, inode, call.process());
     if (!apart) co_return void(call.Fail(apart.error()));
   }
   const uint64_t asked = fs.engine().LeaseClock();

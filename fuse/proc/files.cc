@@ -12,6 +12,7 @@
 #include <csignal>
 #include <cstdio>
 #include <filesystem>
+#include <functional>
 #include <sstream>
 #include <thread>
 
@@ -143,18 +144,27 @@ std::string ReadProc(uint32_t pid, const char* file) {
 }
 
 std::vector<MountEntry> MountsWithOpenInode(uint32_t pid, uint64_t inode) {
+  constexpr size_t kAsDearAsTheTable = 16;  // descriptors that take as long to read as a usual mount table
   const std::string process = fmt::format("/proc/{}", pid), line = fmt::format("\nino:\t{}\n", inode);
+  std::optional<std::vector<MountEntry>> mounts;
+  const auto read_table = [&] {
+    if (!mounts) std::erase_if(mounts.emplace(ReadMountTable(process)), std::not_fn(&MountEntry::is_shoal));
+  };
   std::string found;
   std::error_code gone;
+  size_t read = 0;
   for (std::filesystem::directory_iterator one(process + "/fdinfo", gone), end; one != end; one.increment(gone)) {
+    if (++read == kAsDearAsTheTable) {
+      read_table();
+      if (std::ranges::adjacent_find(*mounts, std::not_equal_to(), &MountEntry::device) == mounts->end()) return {};
+    }
     const std::string info = ReadProc(pid, ("fdinfo" / one->path().filename()).c_str());
     if (info.contains(line)) found += info;
   }
   if (found.empty()) return {};
-  std::vector<MountEntry> mounts = ReadMountTable(process);
-  std::erase_if(
-      mounts, [&](const MountEntry& one) { return !one.is_shoal() || !found.contains("\nmnt_id:\t" + one.id + "\n"); });
-  return mounts;
+  read_table();
+  std::erase_if(*mounts, [&](const MountEntry& one) { return !found.contains("\nmnt_id:\t" + one.id + "\n"); });
+  return *mounts;
 }
 
 std::string ReadProcStatus(uint32_t pid) { return ReadProc(pid, "status"); }

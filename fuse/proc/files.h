@@ -38,7 +38,8 @@ bool ParseKillPending(std::string_view status);
 std::string ReadProc(uint32_t pid, const char* file);
 std::string ReadProcStatus(uint32_t pid);
 // Returns the mounts of Shoal through which the process has a file with this inode number open. It sends them no
-// request. Before Linux 5.14, /proc does not tell the number, and the result is empty.
+// request. The result may be empty if the process sees only one device of Shoal, and is so before Linux 5.14, where
+// /proc does not tell the number.
 std::vector<MountEntry> MountsWithOpenInode(uint32_t pid, uint64_t inode);
 // Returns the CPU time in nanoseconds of a thread that is running or runnable, or 0 if the kernel doesn't count it.
 // Returns nullopt if the thread is sleeping, gone or not visible.

@@ -191,6 +191,12 @@ class Mounts(unittest.TestCase):
         os.link(whole / "a/file", whole / "b/file")
         self.assertIn("busy", subprocess.run(["cp", a / "file", b / "file"], capture_output=True, text=True).stderr)
         self.assertEqual((a / "file").read_text(), "file")
+        with open(a / "file"):
+            self.assertRaisesRegex(OSError, "busy", os.truncate, b / "file", 0)
+        with contextlib.ExitStack() as files:  # the mount takes a shortcut for a process with many descriptors
+            for path in [os.devnull] * 50 + [a / "file"]:
+                files.enter_context(open(path))
+            self.assertRaisesRegex(OSError, "busy", (b / "file").write_text, "")
         subprocess.run(["cp", a / "other", b / "file"], check=True)
         self.assertEqual((a / "file").read_text(), "other")
 

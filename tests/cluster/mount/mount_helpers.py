@@ -63,6 +63,14 @@ class Installed(unittest.TestCase):
         (self.top / "key").write_text(self.cluster.run("key", "client", "alice"))
         self.shell("alice shoal key install < key; alice mount home/at; alice ls home/at; alice umount home/at")
 
+    def test_root_does_not_mount_the_files_of_a_users_mount_a_second_time(self) -> None:
+        (self.top / "key").write_text(self.cluster.run("key", "client", "alice"))
+        said = self.shell("""
+            alice shoal key install < key; alice shoal mount $SOURCE home/at
+            ! shoal mount $SOURCE a -o $LOG || false
+            umount home/at; shoal mount $SOURCE a -o $LOG""")
+        self.assertIn(f"the mount at {self.top}/home/at", said)
+
     def test_fstab_may_let_users_unmount_what_root_has_mounted(self) -> None:
         self.fstab("a", f"users,log={self.top}/log")
         self.shell("mount a; alice umount a; ! mountpoint a")
