@@ -170,12 +170,11 @@ Task<Status> KernelSizes::ExpectLowered(KernelFile& file, client::Attr attr) {
   const auto is_too_long = [&] {
     return fs_.IsChangeable(attr) && BoundsOf(file, fs_.Renewed(attr).size).most > fs_.Renewed(attr).size;
   };
-  const auto is_pending = [](const KernelFile::Drop& drop) { return !drop.sent->done; };
   for (int round = 1;; ++round) {
     co_await Lower(file, attr);
     if (!is_too_long()) co_return Status();
     // An invalidation may wait for the reader's pages, and whoever keeps the probes out may wait for that.
-    if (round == kLowerRounds || std::ranges::any_of(file.in_flight.drops, is_pending)) break;
+    if (round == kLowerRounds || file.IsDropping()) break;
     co_await fs_.caches().notifier().Await(Notifications(stuck_probes_), kTopLockHeld);
   }
   LogWarning("inode {}: a read fails, since the kernel has not accepted that the file is shorter", file.inode.value);

@@ -8,6 +8,7 @@
 #include <csignal>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <utility>
 
@@ -36,6 +37,8 @@ constexpr uint32_t kSearchesForLease = 32;
 // wait for the fault, and the metaserver's answer may wait for that recall.
 constexpr Duration kFaultWaits = 200ms;
 
+constexpr Duration kFirstLookAtStores = 100us, kLastLookAtStores = 20ms;
+
 size_t BudgetFor(const KernelFile& file) { return kLeastBudget + file.pages.cached.length() / kCachedPerByte; }
 
 Op OwnForMapping(MountFs& fs, FileHandle* handle, std::shared_ptr<OneShot<bool>> ended) {
@@ -45,6 +48,12 @@ Op OwnForMapping(MountFs& fs, FileHandle* handle, std::shared_ptr<OneShot<bool>>
   if (co_await fs.engine().Unlock(handle->handle->cred(), handle->inode(), UINT64_MAX, false, nothing))
     co_await fs.engine().OwnIfUnshared(*handle->handle);
   ended->Set(true);
+}
+
+Op StorePages(MountFs& fs, FileHandle* handle, std::shared_ptr<bool> ended) {
+  const Using<FileHandle> use(fs, handle);
+  co_await fs.engine().StoreMapped(*handle->handle);
+  *ended = true;
 }
 
 void NoteReleaser(KernelFile::Locked& locked, uint32_t process) {
@@ -171,6 +180,29 @@ Task<void> LockedMappings::BeforeClose(FileHandle& handle) {
   if (!fs_.engine().IsSoleUser(*handle.handle)) co_await StoreWriteBacks(handle);
 }
 
+Task<void> LockedMappings::BeforeRename(const client::Cred& cred, InodeId directory, const std::string& name) {
+  const auto may_be_dirty = [directory](const KernelFile& file) {
+    const bool is_elsewhere = file.directory && file.directory != directory && file.access.links == 1;
+    return file.MayBeMapped() && file.pages.cached.length() > 0 && !is_elsewhere;
+  };
+  const auto is_candidate = [&](const FileHandle& one) { return !one.released && may_be_dirty(*one.kernel); };
+  if (std::ranges::none_of(fs_.open_files() | std::views::values, is_candidate)) co_return;
+  const Result<client::Attr> source = co_await fs_.engine().Lookup(cred, directory, name);
+  const KernelFilePtr file = source ? fs_.files().Find(source->inode) : nullptr;
+  if (file && may_be_dirty(*file)) co_await fs_.caches().Drop(file->inode, false);
+}
+
+// An invalidation waits for this write-back, and may be part of a recall that holds the pages back until it is over.
+// So the wait ends when one begins.
+Task<void> LockedMappings::AfterWriteBack(FileHandle& handle) {
+  if (handle.kernel->IsDropping()) co_return;
+  const auto ended = std::make_shared<bool>();
+  StorePages(fs_, &handle, ended);
+  for (Duration pause = kFirstLookAtStores; !*ended && !handle.kernel->IsDropping();
+       pause = std::min(pause * 2, kLastLookAtStores))
+    co_await fs_.loop().Sleep(pause);
+}
+
 Task<void> LockedMappings::BeforeFirstFill(FileHandle& handle, uint32_t process) {
   if (process == 0 || fs_.engine().IsSoleUser(*handle.handle)) co_return;
   const MappingSearch search = co_await Search(*handle.kernel, process, BudgetFor(*handle.kernel));
@@ -183,7 +215,7 @@ Task<void> LockedMappings::BeforeFirstFill(FileHandle& handle, uint32_t process)
 }
 
 Task<Status> LockedMappings::ReserveForStores(FileHandle& handle, uint32_t process, uint32_t thread, Extent pages) {
-  if (!co_await MayHaveStores(*handle.kernel, process, Role::kReader)) co_return Status();
+  if (!co_await MayHaveStores(*handle.kernel, process, Role::kWriter)) co_return Status();
   const Status reserved = co_await fs_.engine().Reserve(*handle.handle, pages.begin, pages.length());
   // Other errors must not stop a reader: the cluster may be read-only, for example.
   if (reserved || reserved.error().code != ErrorCode::kNoSpace) co_return Status();

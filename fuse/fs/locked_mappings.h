@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "common/base/event_loop.h"
@@ -44,12 +45,19 @@ class LockedMappings {
   // releasing the locks of a closed descriptor or an exiting process. The kernel has then already written the pages
   // back by itself.
   Task<void> BeforeClose(FileHandle& handle);
+  // Has the kernel write back the file that is about to lose the name `name` in `directory`, if it may be mapped. The
+  // rename may replace another file, and makes durable only what the mount has.
+  Task<void> BeforeRename(const client::Cred& cred, InodeId directory, const std::string& name);
+  // Waits until the chunkservers have the pages that the kernel has written back. A mount that waits at close(2) must
+  // call it before it answers a write-back, since a mapping can outlive its descriptor, and munmap(2) waits only for
+  // that answer.
+  Task<void> AfterWriteBack(FileHandle& handle);
   // Call before the kernel first reads pages through `handle`. If `process` maps the file for writing, takes the
   // exclusive lease unless another client has the file open. The next opener must then recall it, and sees the stores.
   Task<void> BeforeFirstFill(FileHandle& handle, uint32_t process);
   // Call before the kernel reads `pages` through `handle`, which has O_RDWR. A store sends no request, so if `process`
-  // maps the file for writing and space is short, this reserves it now. If there is none, the read must fail, so that
-  // the process gets SIGBUS, unless `thread` is in a plain read.
+  // has a shared mapping of the file, which mprotect(2) can make writable, and space is short, this reserves it now. If
+  // there is none, the read must fail, so that the process gets SIGBUS, unless `thread` is in a plain read.
   Task<Status> ReserveForStores(FileHandle& handle, uint32_t process, uint32_t thread, Extent pages);
   // Call before another client may read the file. Returns whether the kernel's pages must be invalidated first, because
   // they may hold mapped writes.

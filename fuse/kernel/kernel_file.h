@@ -163,6 +163,10 @@ struct KernelFile {
 
   // Returns whether a program may be changing the file through a shared mapping, without a write(2).
   bool MayBeMapped() const { return handles.read_write > 0; }
+  // Returns whether an invalidation of pages has not ended. It may be waiting for a request that has locked one.
+  bool IsDropping() const {
+    return std::ranges::any_of(in_flight.drops, [](const Drop& drop) { return !drop.sent->done; });
+  }
   // Whether a direct write may be making the file longer while the page at the old end is cached.
   bool MayBeExtending() const { return in_flight.direct_bytes > 0 && pages.used; }
   // Returns whether no direct write is unfinished, so that a reply to `thread` may safely carry the file's size. The

@@ -183,6 +183,8 @@ bool IsSync(const MountFs& fs, const FileHandle& file, int flags) {
   return fs.options().sync || (file.direct && (flags & (O_SYNC | O_DSYNC)));
 }
 
+bool AwaitsServers(const MountFs& fs, bool mapped) { return mapped && fs.options().flush_on_close == true; }
+
 void FailWrite(Call& call, FileHandle& file, const Error& error) {
   file.failed_by = call.thread();
   call.Fail(error);
@@ -223,6 +225,7 @@ Op Write(MountFs& fs, Call call, FileHandle* file, FileChange change, Piece piec
   fs.freshness().Changed(file->inode());
   if (written) change.Done(*written, size);
   co_await change.Finish();
+  if (written && AwaitsServers(fs, how.mapped)) co_await fs.mappings().AfterWriteBack(*file);
   Status status = written ? Status() : Status(Fail(written.error()));
   if (status && sync) status = co_await fs.engine().Fsync(*file->handle, true);
   if (status) call.Written(size);
@@ -230,11 +233,13 @@ Op Write(MountFs& fs, Call call, FileHandle* file, FileChange change, Piece piec
 }
 
 // Finishes and answers a write that the engine has accepted or refused without waiting.
-Op FinishWrite(MountFs& fs, Call call, FileHandle* file, FileChange change, Result<uint64_t> written, size_t size) {
+Op FinishWrite(MountFs& fs, Call call, FileHandle* file, FileChange change, Result<uint64_t> written, size_t size,
+               bool awaits_servers) {
   Using<FileHandle> use(fs, file);
   const Writing writing(*file, call.thread());
   call.Arm();
   co_await change.Finish();
+  if (written && awaits_servers) co_await fs.mappings().AfterWriteBack(*file);
   if (written) call.Written(size);
   else FailWrite(call, *file, written.error());
 }
@@ -328,8 +333,9 @@ void WriteHandler(fuse_req_t req, fuse_ino_t, const char* data, size_t size, off
       if (*written && !mapped) fs.appends().Written(*file, piece, how.if_size.has_value(), **written);
       if (*written) change.Done(**written, size);
       else if (mapped) ++file->kernel->refused_write_backs;
-      if (*written && change.IsFinished()) call.Written(size);
-      else FinishWrite(fs, std::move(call), file, std::move(change), std::move(*written), size);
+      const bool awaits_servers = AwaitsServers(fs, mapped);
+      if (*written && change.IsFinished() && !awaits_servers) call.Written(size);
+      else FinishWrite(fs, std::move(call), file, std::move(change), std::move(*written), size, awaits_servers);
       return;
     }
   }

@@ -210,6 +210,8 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
   }
   if (!(flags & (RENAME_NOREPLACE | RENAME_EXCHANGE))) co_await fs.pins().Refresh();
   const InodeId parent = fs.InodeOf(node), new_parent = fs.InodeOf(new_node);
+  if (!(flags & RENAME_NOREPLACE)) co_await fs.mappings().BeforeRename(call.cred(), parent, name);
+  if (flags & RENAME_EXCHANGE) co_await fs.mappings().BeforeRename(call.cred(), new_parent, new_name);
   const NameLease from(fs, parent), to(fs, new_parent);
   std::optional<UnderWay::Mark> renaming;
   if (node != new_node) renaming.emplace(fs.caches().moves().renames());

@@ -4,6 +4,7 @@ Shoal must do no more harm than ext4. The same work on the image itself, outside
 """
 
 import contextlib
+import mmap
 import os
 import pathlib
 import signal
@@ -20,10 +21,11 @@ from support.wait import await_that
 METADATA_IS_DURABLE = 4  # seconds; the chunkservers sync after ten
 MKFS = {"ext4": ["mkfs.ext4", "-q", "-N", "9999", "-J", "size=16"], "xfs": ["mkfs.xfs", "-q"]}
 OLD, NEW, MORE = b"old\n" * 100_000, b"new\n" * 100_000, b"later\n" * 5000
+SAVED = ("saved", "mapped")
 LOGS = {"small log": b"synced\n" * 100, "large log": b"synced\n" * 50_000}
 FRESH = {f"fresh {size}": b"fresh\n" * size for size in (100, 50_000, 700_000)}
 # ext4 itself may fill a log's last block with zeros, and XFS may leave a saved file empty.
-OWN_HARM = {"ext4": set(LOGS), "xfs": {"saved"}}
+OWN_HARM = {"ext4": set(LOGS), "xfs": set(SAVED)}
 
 
 class Image:
@@ -51,6 +53,11 @@ class Image:
 
 
 def write_unsynced(folder: pathlib.Path) -> None:
+    with open(folder / "mapping", "w+b") as file:
+        file.truncate(len(NEW))
+        with mmap.mmap(file.fileno(), 0) as mapping:
+            mapping[:] = NEW
+            (folder / "mapping").rename(folder / "mapped")
     (folder / "saving").write_bytes(NEW)
     (folder / "saving").rename(folder / "saved")
     for name in LOGS:
@@ -62,7 +69,7 @@ def write_unsynced(folder: pathlib.Path) -> None:
 
 def harm_in(folder: pathlib.Path) -> list[str]:
     found = {path.name: path.read_bytes() for path in folder.iterdir()}
-    right = {"saved": found["saved"] in (OLD, NEW)}
+    right = {name: found[name] in (OLD, NEW) for name in SAVED}
     for name, data in LOGS.items():
         right[name] = found[name].startswith(data) and (data + MORE).startswith(found[name])
     for name, data in FRESH.items():
@@ -80,7 +87,7 @@ def check_power_cut(kind: str, tmp_path: pathlib.Path, monkeypatch: pytest.Monke
         mount, local = site.new_mount("-o", "nosharecache"), image.path / "local"
         for folder in (mount / "work", local):
             folder.mkdir()
-            for name, data in {"saved": OLD, **LOGS}.items():
+            for name, data in (dict.fromkeys(SAVED, OLD) | LOGS).items():
                 write(folder / name, data)
         subprocess.run(["sync", "--file-system", image.path], check=True)
         for folder in (local, mount / "work"):

@@ -11,15 +11,21 @@ from collections.abc import Callable
 from support.user_site import PUBLIC, UserSite
 
 MIB = 1 << 20
-# Maps a file of argv[2] bytes, reads all its pages if argv[3] says so, and fills it once a line has come.
+# Maps a file of argv[2] bytes, and fills it once a line has come. It first reads all pages if argv[3] is "read" (before
+# that line) or "protect" (after it, while the mapping is read-only).
 STORE = """
-import mmap, sys
+import ctypes, mmap, sys
 with open(sys.argv[1], "r+b") as file:
     mapping = mmap.mmap(file.fileno(), int(sys.argv[2]))
 if sys.argv[3] == "read":
     mapping[:]
 print(flush=True)
 input()
+if sys.argv[3] == "protect":
+    start = ctypes.byref(ctypes.c_char.from_buffer(mapping))
+    ctypes.CDLL(None).mprotect(start, len(mapping), mmap.PROT_READ)
+    mapping[:]
+    ctypes.CDLL(None).mprotect(start, len(mapping), mmap.PROT_READ | mmap.PROT_WRITE)
 mapping[:] = b"x" * len(mapping)
 """
 
@@ -44,13 +50,13 @@ class FullMappings(unittest.TestCase):
         self.site.restart("chunkserver-1")
         self.fill()
 
-    def store(self, before: Callable[[], None], *, reads: bool = False) -> int:
+    def store(self, before: Callable[[], None], first: str = "") -> int:
         """Returns the exit status of a program that maps the file, and stores into it after `before`.
 
         Checks the file if that status is 0.
         """
         size = self.file.stat().st_size
-        command = [sys.executable, "-c", STORE, str(self.file), str(size), "read" if reads else ""]
+        command = [sys.executable, "-c", STORE, str(self.file), str(size), first]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as program:
             assert program.stdout
             program.stdout.readline()
@@ -75,7 +81,12 @@ class FullMappings(unittest.TestCase):
     def test_pages_that_were_read_while_there_was_plenty_give_sigbus(self) -> None:
         self.start("4GiB")
         self.make_sparse(32 * MIB)
-        self.assertEqual(self.store(self.shrink_and_fill, reads=True), -signal.SIGBUS)
+        self.assertEqual(self.store(self.shrink_and_fill, "read"), -signal.SIGBUS)
+
+    def test_a_mapping_that_is_made_writable_later_gives_sigbus(self) -> None:
+        self.start("100MiB")
+        self.make_sparse(32 * MIB)
+        self.assertEqual(self.store(self.fill, "protect"), -signal.SIGBUS)
 
     def test_chunks_of_a_snapshot_give_sigbus(self) -> None:
         self.start("160MiB")

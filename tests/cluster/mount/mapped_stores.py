@@ -62,6 +62,20 @@ class MappedStores(unittest.TestCase):
         self.assertTrue(self.site.read(f"shoal:/{HOMES[ANN]}/{self._testMethodName}")[offset:] == wanted)
         self.assertTrue(all(mapping[:] == wanted for mapping in mappings))
 
+    @unittest.skipIf(tuple(map(int, os.uname().release.split(".")[:2])) < (6, 16), "munmap does not wait for the mount")
+    def test_munmap_waits_where_close_does(self) -> None:
+        mount = self.site.new_mount("-o", "flush_on_close")
+        program = self.site.program(home(mount))
+        program.do("import ctypes; libc = ctypes.CDLL(None); libc.mmap.restype = ctypes.c_void_p")
+        program.do("fd = opened('unmapped'); os.ftruncate(fd, 4)")
+        program.do("at = ctypes.c_void_p(libc.mmap(None, 4, mmap.PROT_WRITE, mmap.MAP_SHARED, fd, 0)); os.close(fd)")
+        with self.site.frozen("chunkserver-1"):
+            program.begin("ctypes.memmove(at, b'late', 4); libc.munmap(at, 4)")
+            self.assertFalse(program.answers_within(0.5))
+        self.assertEqual(program.answer(), "ok")
+        self.site.kill_mount(mount)
+        self.assertEqual(self.site.read(f"shoal:/{HOMES[ANN]}/unmapped"), b"late")
+
     def test_neighbouring_bytes(self) -> None:
         mappings = self.map_everywhere(b"...")
         for number, mapping in enumerate(mappings):
