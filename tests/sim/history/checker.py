@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import math
 from collections.abc import Iterator
 
 import shoal
@@ -85,9 +86,19 @@ class Checker:
                 return verdict.known_gap("old data is served when no current copy is left")
             if wrong == {GARBAGE} and allowed & destroyed and self.rack.unclean_stops:
                 return verdict.known_gap("damage in every copy is taken for a torn write")
+        elif register == SIZE and self._has_lost_only_final_zeros(file, wrong, allowed):
+            return verdict.known_gap("a mixed file that was shortened is accepted without its final zeros")
         what = {NAME: "name", SIZE: "size"}.get(register, "bytes")
         where = f"{file.path()}, cell {register}," if register >= 0 else file.path()
         verdict.end(f"wrong {what}", f"{where} has {sorted(wrong)} instead of one of {sorted(allowed)}")
+
+    def _has_lost_only_final_zeros(self, file: File, sizes: frozenset[int], allowed: frozenset[int]) -> bool:
+        """Only the lost metadata knew the size of a file that was truncated after the restored backup."""
+        told = f"{file.path()} was overwritten after the restored backup"
+        if not any(told in self.rack.log(server) for server in self.rack.metaservers):
+            return False
+        first_data = min((cell for cell in file.cells if cell >= min(sizes) and ZEROS not in file.values[cell]), default=math.inf)
+        return any(max(sizes) < size <= first_data for size in allowed)
 
     def _excused_cells(self, file: File) -> set[int]:
         """Returns the file's cells (2 KiB units) that the injected faults may have made unreadable for good."""
