@@ -60,6 +60,7 @@ void Engine::UseTops(FindTops find) { impl_->find_tops = std::move(find); }
 bool Engine::MayShareNames(InodeId directory) const {
   return !impl_->core.IsVirtual(directory) || impl_->core.leases.ModeOf(directory) != LeaseMode::kNone;
 }
+bool Engine::Owns(InodeId inode) const { return impl_->core.leases.Own(inode) != nullptr; }
 uint64_t Engine::LeaseClock() const { return impl_->core.leases.Now(); }
 bool Engine::HeldSince(InodeId inode, uint64_t since) const {
   return impl_->core.leases.HeldSince(inode, since) || impl_->core.session.numbers().IsFrozen(inode);

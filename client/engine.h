@@ -171,6 +171,8 @@ class Engine {
   // and may be cached until Caches::Drop.
   uint64_t LeaseClock() const;
   bool HeldSince(InodeId inode, uint64_t since) const;
+  // Whether it holds the exclusive lease, so that no other client has opened or read the inode since it got that.
+  bool Owns(InodeId inode) const;
   // Whether the names that one user has found in the directory may be given to others. In a snapshot, that needs a
   // GetAttr or Lookup of the last two seconds to have shown that its permissions are still those of then.
   bool MayShareNames(InodeId directory) const;

@@ -10,9 +10,10 @@
 namespace shoal::fuse {
 
 Task<Status> CheckNoSelfCopy(MountFs& fs, InodeId file, uint32_t process) {
-  if (!fs.options().share || process == 0) co_return Status();
-  auto search = [process, number = fs.ShownNumber(file)] { return MountsWithOpenInode(process, number); };
-  const std::vector<MountEntry> mounts = co_await fs.processes().Ask(std::vector<MountEntry>(), std::move(search));
+  if (!fs.options().share || process == 0 || fs.engine().Owns(file)) co_return Status();
+  const std::vector<MountEntry> mounts = co_await fs.processes().Ask(
+      std::vector<MountEntry>(),
+      [process, number = fs.ShownNumber(file)] { return MountsWithOpenInode(process, number); });
   for (const MountEntry& mount : mounts) {
     if (mount.device == fs.device() || !HasTag(mount.device, fs.engine().cluster_uuid())) continue;
     // A mount of a snapshot can show an old version under the live file's number.

@@ -198,6 +198,7 @@ class Mounts(unittest.TestCase):
                 files.enter_context(open(path))
             self.assertRaisesRegex(OSError, "busy", (b / "file").write_text, "")
         subprocess.run(["cp", a / "other", b / "file"], check=True)
+        self.assertEqual(subprocess.run(["cp", a / "file", b / "file"]).returncode, 1, "b has the file's lease now")
         self.assertEqual((a / "file").read_text(), "other")
 
     def test_mounts_with_one_client_key_share_a_process(self) -> None:
