@@ -161,7 +161,7 @@ bool Engine::CloseNow(Handle& handle) {
   if (!core.CheckLocks(handle) || core.options.flush_on_close || !core.space.IsPlenty() ||
       !core.leases.MayBuffer(state->inode))
     return false;
-  impl_->closed.Push(state);
+  impl_->closed.PushClosed(state, handle.cred().process);
   return true;
 }
 

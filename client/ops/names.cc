@@ -356,6 +356,7 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
     Result<Attr> found = co_await Lookup(cred, parent, name);
     if (found) source = found->inode;
   }
+  if (replaces && unsynced && impl_->core.Find(source)) impl_->closed.NoteSave(cred.process);
   std::shared_ptr<EarlyCommit> commit;
   CO_TRY(co_await WriteOutBeforeRename(*impl_, source, unchanged ? nullptr : &commit, replaces));
   pb::RenameRequest request;

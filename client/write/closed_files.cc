@@ -32,6 +32,14 @@ void ClosedFiles::Push(const StatePtr& state) {
   under_way_->timeout = core_.loop.RunAfter(kGroupTimeout, [group = under_way_.get()] { group->over.Set(true); });
 }
 
+void ClosedFiles::PushClosed(const StatePtr& state, uint32_t process) {
+  if (saver_ == process && !state->HoldsBack()) {
+    saver_.reset();
+    writer_.Push(state, true);
+  }
+  Push(state);
+}
+
 Task<void> ClosedFiles::Settle(StatePtr state) {
   // If the file has no data left to send, delay the commit of its attributes a little. A database that closes its
   // synced journal unlinks it next, and with a commit in flight the unlink would have to wait for the metaserver.

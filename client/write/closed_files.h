@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <unordered_set>
 
 #include "client/write/writer.h"
@@ -21,6 +22,11 @@ class ClosedFiles {
 
   // Starts sending the file's buffered writes, now or with the next group of small files.
   void Push(const StatePtr& state);
+  // Like Push, for a file that `process` has just closed. If that process has last saved a file by a rename, it will
+  // probably rename this one too. So the replicas sync the writes as they get them, which saves the rename a round
+  // trip.
+  void PushClosed(const StatePtr& state, uint32_t process);
+  void NoteSave(uint32_t process) { saver_ = process; }
   // Sends the file's buffered writes like Push, and waits until each write has been applied or has failed for good.
   Task<void> Settle(StatePtr state);
 
@@ -41,6 +47,7 @@ class ClosedFiles {
   std::shared_ptr<Group> under_way_;
   std::unordered_set<StatePtr> waiting_;
   std::weak_ptr<InodeState> last_;
+  std::optional<uint32_t> saver_;  // it has closed no written file since a rename of its own had to sync one
   // Rises when a small file is closed while the previous one is still being written out, and falls otherwise. Once it
   // reaches kStream, each group of files is delayed briefly so that more can join it.
   int overlaps_ = 0;
