@@ -99,10 +99,14 @@ Status DataOps::CheckMayWrite(View& view, InodeId id, const pb::Caller& caller, 
   if (caller.squashed() && !opened && !IsCapable(caller, CAP_LINUX_IMMUTABLE)) {
     TRY(CheckFlags(view, id, **inode, FS_IMMUTABLE_FL));
   }
+  const bool has_lease = leases_.MayBuffer(SessionId(caller.session()), id);
   TRY(leases_.Write(view, SessionId(caller.session()), id, kind));
   view.LeaveCaches();  // leases_.Write has recalled the conflicting leases, so the commit need not
   // The bytes may have been buffered under a lease that was lost, after which another client has started the program.
-  TRY(leases_.CheckUnused(view, SessionId(caller.session()), id, FileUse::kExecuting));
+  // If the lease has held, the bytes were rightly accepted. Whoever runs the file was away then, and notices by itself.
+  if (!has_lease) {
+    TRY(leases_.CheckUnused(view, SessionId(caller.session()), id, FileUse::kExecuting));
+  }
   TRY(truncator_.CutTail(view, id));
   TRY_ASSIGN(*inode, view.GetInode(id));
   return {};

@@ -140,6 +140,17 @@ class RunningPrograms(unittest.TestCase):
             change = "with open('program', 'ab') as file: file.write(b'new')"
             self.assertEqual(self.end_after_eviction(change, upgrades=upgrades), -signal.SIGBUS)
 
+    def test_writes_that_were_accepted_in_that_time_are_stored(self) -> None:
+        reader = self.site.program(home(self.b))
+        job, session = self.start(subprocess.PIPE), self.site.session_of(self.b)
+        await_input(job)
+        with self.site.frozen(self.b.name):
+            self.site.run("evict", "--no-wait", session)
+            self.writer.do("fd = os.open('program', os.O_WRONLY | os.O_APPEND); os.write(fd, b'new')")
+        reader.await_answer("with open('lock', 'w') as lock: flock(lock)", "ok")
+        self.writer.do("os.fsync(fd)")
+        self.assertEqual(reader.run("open('program', 'rb').read()"), "EIO")
+
     def test_it_goes_on_if_it_was_not_written_in_that_time(self) -> None:
         change = "os.chmod('program', 0o700); os.link('program', 'link'); os.rename('link', 'other')"
         self.assertEqual(self.end_after_eviction(change), 0)
