@@ -38,13 +38,16 @@ class Relay:
                     threading.Thread(target=self._pass, args=pair, daemon=True).start()
 
     def _pass(self, source: socket.socket, sink: socket.socket) -> None:
-        with source, contextlib.suppress(OSError):
+        with contextlib.suppress(OSError):
             while (data := source.recv(1 << 20)) and self.passing.wait():
                 time.sleep(self.delay)
                 sink.sendall(data)
         self.passing.wait()
-        with contextlib.suppress(OSError):
-            sink.shutdown(socket.SHUT_RDWR)
+        # Closing would not tell the peers, since a forked process may have copies of both sockets.
+        for end in source, sink:
+            with contextlib.suppress(OSError):
+                end.shutdown(socket.SHUT_RDWR)
+        source.close()
 
     @contextlib.contextmanager
     def cut(self) -> Iterator[None]:
