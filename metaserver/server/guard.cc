@@ -134,8 +134,8 @@ bool Guard::Supersedes(const Neighbour& other, const std::string& cluster, uint3
 Status Guard::ExpectAlone(const std::string& cluster, uint32_t incarnation, const Findings& findings) const {
   for (const Neighbour& other : findings.neighbours) {
     // A metaserver of this cluster that is not serving is no conflict. It may be a former standby that was down during
-    // `standby disable`. Nor is one from before the last restore, which stops when it sees this one.
-    const bool yields = !other.serves || (!other.has_standbys && other.incarnation < incarnation);
+    // `standby disable`. Nor is one of another incarnation: the earlier stops when it sees the later.
+    const bool yields = !other.serves || (!other.has_standbys && other.incarnation != incarnation);
     if (!Answers(other) || (other.cluster == cluster && yields)) continue;
     return Fail(ErrorCode::kWrongCluster,
                 fmt::format("{0} has a file system of its own, cluster {1}, but the metaserver at {2} is one of "

@@ -85,16 +85,13 @@ class Inquiry {
     if (made && (*made)->peer_role() == pb::ROLE_METASERVER) {
       neighbour->cluster = (*made)->peer_cluster();
       neighbour->has_standbys = (*made)->peer_has_standbys();
-      neighbour->serves = !neighbour->has_standbys;
-      neighbour->incarnation = asking.incarnation;
-    }
-    if (neighbour->has_standbys) {
+      // The handshake does not tell the incarnation. Any answer does, even the refusal of one without standbys.
       const pb::WhoLeadsRequest request;
       const auto answer =
           co_await CallTyped<pb::WhoLeadsResponse>(*made, pb::WHO_LEADS, request, Payload(), kNeighbourTime);
-      neighbour->serves = answer && answer->message.serves();
+      neighbour->serves = !neighbour->has_standbys || (answer && answer->message.serves());
       neighbour->incarnation = asking.incarnation;
-      for (int i = 0; answer && i < answer->message.addresses_size(); ++i) {
+      for (int i = 0; neighbour->has_standbys && answer && i < answer->message.addresses_size(); ++i) {
         const Result<Address> member = Address::Parse(answer->message.addresses(i), kMetaPort);
         if (member) neighbour->members.push_back(*member);
       }

@@ -127,7 +127,7 @@ def test_a_newer_backup_that_turns_up_after_the_restore_is_named() -> None:
 
 
 def test_standbys_that_were_only_stopped_are_reported_and_can_be_used() -> None:
-    stage = _stage(standbys=2)
+    stage = _stage(standbys=2, tls=True)  # that handshake does not tell the incarnation
     stage.write("/later")
     stage.stop(*stage.metaservers, how=signal.SIGKILL)
     stage.restore_from_cluster("--move-aside")
@@ -139,6 +139,8 @@ def test_standbys_that_were_only_stopped_are_reported_and_can_be_used() -> None:
     stage.must("meta", "backup", file, "--dir", data)
     stage.must("meta", "set-aside", "--dir", data)  # the backup has left a note there
     stage.must("meta", "restore", file, "--to", data, "--incarnation-above", "2")
+    stage.start("metaserver")
+    await_that("the chunkservers join the earlier one", lambda: stage.shoal("ls", "shoal:/").returncode == 0)
     stage.start("metaserver-2")
     await_that("the later file is back", lambda: stage.is_readable("/later"))
 

@@ -22,12 +22,18 @@ FILE = "/file"
 
 class Stage(Rack):
     def __init__(
-        self, chunkservers: int, replicas: int = 3, two_disks: bool = False, standbys: int = 0, **metaserver: str
+        self,
+        chunkservers: int,
+        replicas: int = 3,
+        two_disks: bool = False,
+        standbys: int = 0,
+        tls: bool = False,
+        **metaserver: str,
     ) -> None:
         """Creates and starts the cluster. Other keywords are metaserver settings, with underscores for hyphens."""
         settings = {name.replace("_", "-"): value for name, value in metaserver.items()}
         both = {METASERVER: settings, CHUNKSERVER: {"scrub-rate": "0"}}
-        shape = Shape(1 + standbys, chunkservers, "", both, {}, two_disks)
+        shape = Shape(1 + standbys, chunkservers, "", both, {}, two_disks, tls=tls)
         super().__init__(pathlib.Path(sys.argv[1]), shape)
         self.create(replicas=replicas)
         self.contents: dict[str, bytes] = {}  # by path: what the file must contain, from its last successful write
