@@ -248,7 +248,7 @@ void Guard::AddFellows(const std::vector<Address>& addresses) {
 std::optional<Witness> Guard::FindNewerMetaserver() {
   std::vector<Address> addresses = options_.meta;
   addresses.append_range(fellows_);
-  if (rpc_.standbys || rpc_.incarnation < 2 || addresses.size() < 2) return std::nullopt;
+  if (rpc_.standbys || rpc_.incarnation < 2 || (options_.meta.size() < 2 && fellows_.empty())) return std::nullopt;
   const Findings findings = AskNeighbours(addresses);
   ask_servers_at_ = Now() + kAskServersEvery;
   for (const Neighbour& other : findings.neighbours) {
@@ -269,7 +269,10 @@ Status Guard::ExpectNewestIncarnation() {
   if (!witness) return {};
   const MutexLock lock(mutex_);
   superseded_ = true;
-  const Mark mark{rpc_.cluster(), witness->incarnation, true, {}, KeyIds(*rpc_.current_key()), UINT64_MAX};
+  // Keep the members: if this metadata is restored in its turn, it must greet them.
+  const Mark mark{
+      rpc_.cluster(), witness->incarnation, true, mark_.value_or(Mark()).members, KeyIds(*rpc_.current_key()),
+      UINT64_MAX};
   (void)SaveMark(options_, mark);  // if saving fails, the next start asks the chunkservers again
   return Fail(OldIncarnation(witness->name, witness->incarnation));
 }
