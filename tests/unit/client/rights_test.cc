@@ -504,6 +504,21 @@ TEST_F(RightsTest, TheWayIsCheckedAfterEarlierRequests) {
   EXPECT_EQ(listed, ErrorCode::kOk);
 }
 
+TEST_F(RightsTest, AnUnlinkedFileStaysClosedWhenItsDirectoryIsRemoved) {
+  const InodeId closed = Directory("closed", 0700, 0), open = Directory("open", 0755, 0);
+  const InodeId secret = File("secret", 0644, closed), shown = File("shown", 0644, open);
+  Asker holder(cluster_, ClusterKey::ForTest()), user(cluster_, MakeKey(Rights("user", true, false)));
+  ASSERT_EQ(OpenAs(holder, secret, O_RDONLY), ErrorCode::kOk);
+  ASSERT_EQ(OpenAs(user, shown, O_RDONLY), ErrorCode::kOk);
+  ASSERT_TRUE(root_.Run(root_.engine().Unlink(root_.cred(), closed, "secret")));
+  ASSERT_TRUE(root_.Run(root_.engine().Unlink(root_.cred(), open, "shown")));
+  for (const char* name : {"closed", "open"})
+    ASSERT_TRUE(root_.Run(root_.engine().Rmdir(root_.cred(), kRootInode, name)));
+  ASSERT_TRUE(root_.Run(root_.engine().SyncAll(root_.cred())));
+  EXPECT_EQ(OpenAs(user, secret, O_RDONLY), ErrorCode::kAccessDenied);
+  EXPECT_EQ(OpenAs(user, shown, O_RDONLY), ErrorCode::kOk);
+}
+
 // With a client key, chunkservers must allow a read or write only if it carries a pass: an access token that the
 // metaserver issued for that key and chunk.
 TEST_F(RightsTest, ChunksOnlyWithTheMetaserversPass) {
