@@ -13,6 +13,7 @@ import barriers
 from bench_cluster import builds_of, declare_builds, running
 from bench_parts import USER, Failed, call, need_root, scratch
 from folders_bench import alone, by_turns, declare_rows, empty_folder
+from peer_clusters import MooseFS, SeaweedFS
 from peer_systems import start_systems
 from row_timing import Action, Side
 
@@ -130,7 +131,7 @@ def run_peers(options: argparse.Namespace) -> int:
         raise Failed("--real can't put the directory of --also behind a link: give one of the two")
     need_root("makes network namespaces")
     with scratch() as own, contextlib.ExitStack() as stack:
-        systems = start_systems(builds, options, own, stack)
+        systems = start_systems(builds, options, own, stack, [MooseFS, SeaweedFS])
         sides = []
         for system in systems:
             folder = bench_folder(system.mount)

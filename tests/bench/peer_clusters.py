@@ -18,6 +18,11 @@ from slow_link import ADDRESS, Link, Namespace
 SERVERS = (1, 2, 3)
 
 
+def part_of(point: Path) -> str:
+    """Returns the name of the process that serves the mount at `point`, and of its subdirectory."""
+    return f"mount-{point.name}"
+
+
 class Peer:
     """A file system to compare, whose processes run in their own network namespace. Needs root.
 
@@ -46,13 +51,13 @@ class Peer:
     def tool(self, name: str, *words: object) -> str:
         return call(*self.at_client, self.program(name), *words)
 
-    def spawn(self, part: str, port: int | None, name: str, *words: str) -> None:
+    def spawn(self, part: str, port: int | None, name: str, *words: str, point: Path | None = None) -> None:
         """Starts the program `name` in the subdirectory `part`.
 
-        Waits until it listens on `port`, if that is given, or until it has mounted, if `part` is "mount".
+        Waits until it listens on `port`, or until it has mounted at `point`, if one of them is given.
         """
         (self.folder / part).mkdir(exist_ok=True)
-        log, where = self.folder / f"{part}.log", self.at_client if part == "mount" else self.inside
+        log, where = self.folder / f"{part}.log", self.at_client if point else self.inside
         with log.open("w") as output:
             process = subprocess.Popen([*where, self.program(name), *words], cwd=self.folder / part,
                                        stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True,
@@ -60,10 +65,10 @@ class Peer:
         self.processes[part] = process
         self.stack.callback(process.wait)
         self.stack.callback(process.kill)
-        if not port and part != "mount":
+        if not port and not point:
             return
         wait_for(f"{self.name}'s {part}", lambda: process.poll() is not None or (
-            call(*self.inside, "ss", "-Hltn", f"sport = :{port}") if port else self.mount in mount_points()))
+            call(*self.inside, "ss", "-Hltn", f"sport = :{port}") if port else point in mount_points()))
         if process.poll() is not None:
             raise Failed(f"{self.name}'s {part} has ended: {log.read_text()[-600:]}")
 
@@ -78,13 +83,27 @@ class Peer:
                 os.setpriority(os.PRIO_PGRP, process.pid, 19 * idle)
                 Path(f"/proc/{process.pid}/autogroup").write_text(str(19 * idle))
 
-    def start_mount(self) -> None:
+    def version(self) -> str:
         raise NotImplementedError
 
+    def start_for_comparison(self) -> None:
+        """Starts three data servers and a mount, set up for a long run."""
+        raise NotImplementedError
+
+    def mount_at(self, point: Path) -> None:
+        """Mounts the file system at `point`, with a mount process of its own."""
+        raise NotImplementedError
+
+    def unmount_at(self, point: Path) -> None:
+        unmount(point)
+        self.end(part_of(point))
+        shutil.rmtree(self.folder / part_of(point))
+
+    def start_mount(self) -> None:
+        self.mount_at(self.mount)
+
     def end_mount(self) -> None:
-        unmount(self.mount)
-        self.end("mount")
-        shutil.rmtree(self.folder / "mount")
+        self.unmount_at(self.mount)
 
     def remount(self) -> None:
         """Unmounts and mounts again, which empties the client's caches."""
@@ -136,8 +155,12 @@ class MooseFS(Peer):
         probe = self.mount / "ready"
         wait_for("three copies in MooseFS", lambda: probe.write_text("x") and "copy 3:" in self.tool("mfsfileinfo", probe))
 
-    def start_mount(self) -> None:
-        self.spawn("mount", None, "mfsmount", str(self.mount), "-f", "-H", ADDRESS)
+    def start_for_comparison(self) -> None:
+        self.start()
+
+    def mount_at(self, point: Path) -> None:
+        point.mkdir(exist_ok=True)
+        self.spawn(part_of(point), None, "mfsmount", str(point), "-f", "-H", ADDRESS, point=point)
 
     def set_syncs(self, syncs: bool) -> None:
         """Turns MooseFS's HDD_FSYNC_BEFORE_CLOSE on or off.
@@ -162,9 +185,8 @@ class SeaweedFS(Peer):
     def version(self) -> str:
         return self.tool("weed", "version").split()[2]
 
-    def weed(self, part: str, port: int | None, *words: str) -> None:
-        listen = [f"-ip={ADDRESS}", f"-port={port}"] if port else []
-        self.spawn(part, port, "weed", "-logdir=.", *words, *listen)
+    def weed(self, part: str, port: int, *words: str) -> None:
+        self.spawn(part, port, "weed", "-logdir=.", *words, f"-ip={ADDRESS}", f"-port={port}")
 
     def start(self, servers: Sequence[int] = SERVERS, volume_mib: int = 1024) -> None:
         master = f"{ADDRESS}:9333"
@@ -180,9 +202,15 @@ class SeaweedFS(Peer):
         # refuses many concurrent writes until they exist.
         wait_for("SeaweedFS's volumes", lambda: len(list(self.folder.glob(self.data_files))) >= 9)
 
-    def start_mount(self) -> None:
-        self.weed("mount", None, "mount", f"-filer={ADDRESS}:8888", f"-dir={self.mount}",
-                  f"-cacheDir={self.folder}/mount", f"-localSocket={self.folder}/mount.sock")
+    def start_for_comparison(self) -> None:
+        # 30,000 MiB is SeaweedFS's default volume size. With it, SeaweedFS needs no new volumes during the run.
+        self.start(volume_mib=30_000)
+
+    def mount_at(self, point: Path) -> None:
+        point.mkdir(exist_ok=True)
+        own = self.folder / part_of(point)
+        self.spawn(own.name, None, "weed", "-logdir=.", "mount", f"-filer={ADDRESS}:8888", f"-dir={point}",
+                   f"-cacheDir={own}", f"-localSocket={own}.sock", point=point)
 
     def shell(self, command: str) -> str:
         done = subprocess.run([*self.inside, self.program("weed"), "shell", f"-master={ADDRESS}:9333"],

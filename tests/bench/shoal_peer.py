@@ -67,14 +67,15 @@ class Shoal(Peer):
         self.mount_at(self.mount)
         self.stack.callback(self.end_mount)
 
-    def end_mount(self) -> None:
-        self.unmount_at(self.mount)
-
     def requests(self) -> Counter[str]:
-        """Returns the first metaserver's request counts by method, and under "READ" the reads of all chunkservers."""
+        """Returns the first metaserver's request counts by method.
+
+        Under "READ" are the reads of all chunkservers, and under "RECALL" the leases that were recalled.
+        """
         pages = call(*self.inside, "curl", "-sSf", "--noproxy", "*", "http://127.0.0.1:7601/metrics",
                      *(f"http://127.0.0.1:{7611 + 2 * i}/metrics" for i in SERVERS))
         found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\S+)', pages, re.M)
         counts = Counter({method: int(float(count)) for method, count in found})
-        counts["READ"] = int(sum(map(float, re.findall(r"^shoal_chunkserver_reads_total\S* (\S+)", pages, re.M))))
+        for name, metric in (("READ", "chunkserver_reads"), ("RECALL", "metaserver_lease_recalls")):
+            counts[name] = int(sum(map(float, re.findall(rf"^shoal_{metric}_total\S* (\S+)", pages, re.M))))
         return counts
