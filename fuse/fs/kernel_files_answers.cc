@@ -98,6 +98,7 @@ void KernelFiles::Told(const client::Attr& attr, uint32_t thread, bool forced) {
     return;
   }
   KernelFile::SizeBounds& size = fs_.sizes().BoundsOf(file, attr.size);
+  file.MayShrink(attr.size);
   if (!forced) RecordSize(file, attr.size);
   if (file.handles.all == 0 && attr.ctime_ns < WallNanoseconds() - kAtRestAfter.count()) file.pages.grows = false;
   const bool lowers = !forced && attr.size < size.most && file.pages.used;
@@ -149,7 +150,12 @@ Task<void> KernelFiles::SetPermissions(KernelFile& file, client::Attr attr) {
 Task<void> KernelFiles::Raise(KernelFile& file, client::Attr attr, uint64_t clock) {
   co_await fs_.caches().AwaitEndsGiven(file.inode);
   const uint64_t size = std::min(attr.size, fs_.Renewed(attr).size);
-  const bool told = co_await fs_.sizes().Store(file, size);
+  const bool begun = fs_.sizes().BeginStore(file, size);
+  // Set the bound now, so that an answer with a smaller size during the wait can lower it again. Only an open file is
+  // sure to exist in the kernel.
+  if (begun && file.size && file.handles.all > 0 && !fs_.caches().HasGivenEnd(file.inode))
+    file.size->least = std::max(file.size->least, size);
+  const bool told = co_await fs_.sizes().AwaitStores(file) && begun;
   if (!told || !fs_.nodes().Knows(file.inode)) co_return;
   KernelFile::SizeBounds& bounds = fs_.sizes().BoundsOf(file, size);
   bounds.sized = std::max(clock, bounds.sized.value_or(0));

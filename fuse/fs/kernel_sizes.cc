@@ -100,6 +100,7 @@ KernelFile::SizeBounds& KernelSizes::BoundsOf(KernelFile& file, uint64_t size) {
 bool KernelSizes::BeginStore(KernelFile& file, uint64_t size) {
   Notifier& notifier = fs_.caches().notifier();
   if (!notifier.started() || size == 0 || !fs_.nodes().Knows(file.inode)) return true;
+  if (file.size && size <= file.size->least) return true;
   auto& stores = file.in_flight.stores;
   std::erase_if(stores, [](const auto& one) { return one->sent->done; });
   if (stores.size() >= kMaxStores) return false;
@@ -257,6 +258,7 @@ std::optional<client::Attr> KernelSizes::AnswerProbe(const std::string& name, ui
   attr.leased = false;
   KernelFile::SizeBounds& size = BoundsOf(*file, attr.size);
   size.lowered = true;
+  file->MayShrink(attr.size);
   file->in_flight.probe = probe.sent.lock();
   file->in_flight.prober = thread;
   // `attr` has the current size only if the file is open here. Otherwise the kernel may have been given a newer, larger

@@ -37,8 +37,8 @@ class KernelSizes {
   // when the kernel got the file from the mount's previous process. `size` is the file's true size.
   KernelFile::SizeBounds& BoundsOf(KernelFile& file, uint64_t size);
 
-  // Starts a FUSE_NOTIFY_STORE that raises the kernel's size of the file to at least `size`. Returns false, and sends
-  // nothing, if too many earlier ones are still blocked on a page.
+  // Starts a FUSE_NOTIFY_STORE that raises the kernel's size of the file to at least `size`, unless the kernel is known
+  // to have that already. Returns false, and sends nothing, if too many earlier ones are still blocked on a page.
   bool BeginStore(KernelFile& file, uint64_t size);
   // Waits until each FUSE_NOTIFY_STORE begun so far for the file has set the size. Returns false on a timeout.
   Task<bool> AwaitStores(KernelFile& file);

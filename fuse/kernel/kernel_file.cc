@@ -33,6 +33,10 @@ void KernelFile::Reaches(uint64_t at_least) {
   if (size) size->most = std::max(size->most, at_least);
 }
 
+void KernelFile::MayShrink(uint64_t at_most) {
+  if (size) size->least = std::min(size->least, at_most);
+}
+
 void KernelFile::Forget() {
   size.reset();
   access = {};

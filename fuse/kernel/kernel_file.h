@@ -44,7 +44,8 @@ inline constexpr Extent kAllPages = {0, uint64_t{1} << 62};
 struct KernelFile {
   // What is known of the file size that the kernel has cached.
   struct SizeBounds {
-    uint64_t most = 0;  // upper bound on the file size that the kernel has cached, in bytes
+    uint64_t most = 0;   // upper bound on the file size that the kernel has cached, in bytes
+    uint64_t least = 0;  // the lower bound, once the stores in flight have set the size
     // When (by Engine::LeaseClock) the file size cached in the kernel was last known to be at least the true size. It
     // stays large enough while the mount keeps the file's lease, unless a direct write extends the file (`written`).
     std::optional<uint64_t> sized = {};
@@ -181,6 +182,8 @@ struct KernelFile {
   void FillsPages(Extent range);
   // Records that the kernel is about to learn that the file has at least `at_least` bytes.
   void Reaches(uint64_t at_least);
+  // Records that the kernel is about to get an answer that may make it lower the file's size to `at_most`.
+  void MayShrink(uint64_t at_most);
   // Resets what is known of the kernel's caches, after the kernel has forgotten the inode. The counts of open handles
   // and their pending work remain.
   void Forget();

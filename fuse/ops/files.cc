@@ -124,6 +124,7 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
     FileChange truncation(fs, *file, {.kind = Change::Kind::kTruncate});
     truncation.Done(0, 0);
     co_await truncation.Finish();
+    file->kernel->MayShrink(0);
     if (file->kernel->in_flight.stores.empty()) fs.sizes().BoundsOf(*file->kernel, 0).most = 0;
     fs.caches().GivesEnd(inode, call.thread());
   }
@@ -163,6 +164,7 @@ Op Read(MountFs& fs, Call call, FileHandle* file, uint64_t offset, size_t size, 
   if (for_pages && data && PayloadSize(*data) < size) {
     Status lowered;
     if (fs.sizes().MayBeTooLong(cached, state.size())) lowered = co_await fs.sizes().ExpectLowered(cached, state.attr);
+    cached.MayShrink(offset + PayloadSize(*data));
     if (!lowered) data = Fail(lowered.error());
     fs.caches().GivesEnd(file->inode(), call.thread());
   }

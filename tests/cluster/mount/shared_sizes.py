@@ -16,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from support.counted_mount import CountedMount
 from support.user_site import UserSite, home
 from support.users import ANN, ROOT, acting_as
+from support.wait import await_that
 
 RECORD = 1001
 FORK = multiprocessing.get_context("fork")
@@ -121,6 +122,18 @@ class SharedSizes(unittest.TestCase):
             for name in range(16):
                 list(pool.map(fill, range(4), [name] * 4))
         self.assertEqual([name for name in range(16) if self.path(0, name).read_bytes() != whole], [])
+
+    def test_a_size_that_comes_back_is_given_to_the_kernel_again(self) -> None:
+        a, b = self.open(0), self.open(1)
+        for _ in range(3):
+            os.pwrite(a, record(0, 20_000), 0)
+            self.assertEqual(os.pread(b, 30_000, 0), record(0, 20_000))
+            os.ftruncate(a, 10)
+            self.assertEqual(os.fstat(b).st_size, 10)
+            os.pwrite(a, record(1, 20_000), 0)
+            # sendfile(2) asks for no size, so it ends at the one that the mount has set.
+            with open(os.devnull, "wb") as sink:
+                await_that("the kernel has the size", lambda: os.sendfile(sink.fileno(), b, 0, 30_000) == 20_000)
 
     def check_growth(self, third: int, work: Callable[[int], Step]) -> None:
         a, b = self.open(0), self.open(1)
