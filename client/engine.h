@@ -235,6 +235,13 @@ class Engine {
   Task<Result<Attr>> GetAttr(const Cred& cred, InodeId inode);
   // The same from the metaserver, but kBusy if any client has the file open for writing.
   Task<Result<Attr>> GetAttrIfNoWriter(const Cred& cred, InodeId inode);
+  // Tries to get a lease that covers the directory's names, even while other clients change it. See HeldSince.
+  Task<void> LeaseNames(const Cred& cred, InodeId directory);
+  // Return the directory's attributes if the client has only a path lease on it, or else null. Only their mode, owner,
+  // group and ACLs are current, until Caches::Drop. Call UsePathLease in place of GetAttr: it returns null now and
+  // then.
+  const Attr* FindPathLease(InodeId directory) const;
+  const Attr* UsePathLease(InodeId directory);
   // `handle`: of an ftruncate (permission was checked at open), else null.
   Task<Result<Attr>> SetAttr(const Cred& cred, InodeId inode, const AttrChange& change, Handle* handle = nullptr);
   AccessTimes& atimes();

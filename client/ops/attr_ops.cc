@@ -9,10 +9,8 @@
 namespace shoal::client {
 namespace {
 
-Task<Result<Attr>> FetchAttr(Core& core, const Cred& cred, InodeId inode, bool if_no_writer) {
-  pb::GetAttrRequest request;
+Task<Result<Attr>> FetchAttr(Core& core, const Cred& cred, InodeId inode, pb::GetAttrRequest request = {}) {
   request.set_inode(inode.value);
-  request.set_if_no_writer(if_no_writer);
   const uint64_t since = core.leases.Now();
   CO_TRY_ASSIGN(const pb::AttrResponse response,
                 co_await core.session.Call<pb::AttrResponse>(pb::GET_ATTR, request, cred, CallKind::kRead));
@@ -36,13 +34,26 @@ Task<Result<Attr>> Engine::GetAttr(const Cred& cred, InodeId inode) {
     CO_TRY_ASSIGN(const Attr directory, co_await GetAttr(cred, OriginOf(inode).inode));
     co_return SnapshotLists::AttrOf(inode, directory);
   }
-  co_return co_await FetchAttr(impl_->core, cred, inode, false);
+  co_return co_await FetchAttr(impl_->core, cred, inode);
 }
 
 Task<Result<Attr>> Engine::GetAttrIfNoWriter(const Cred& cred, InodeId inode) {
   CO_TRY(impl_->core.CheckNoWriter(inode));
-  co_return co_await FetchAttr(impl_->core, cred, inode, true);
+  pb::GetAttrRequest request;
+  request.set_if_no_writer(true);
+  co_return co_await FetchAttr(impl_->core, cred, inode, std::move(request));
 }
+
+Task<void> Engine::LeaseNames(const Cred& cred, InodeId directory) {
+  if (impl_->core.leases.Find(directory)) co_return;
+  pb::GetAttrRequest request;
+  request.set_for_names(true);
+  static_cast<void>(co_await FetchAttr(impl_->core, cred, directory, std::move(request)));
+}
+
+const Attr* Engine::FindPathLease(InodeId directory) const { return impl_->core.leases.FindPath(directory); }
+
+const Attr* Engine::UsePathLease(InodeId directory) { return impl_->core.leases.UsePath(directory); }
 
 namespace {
 

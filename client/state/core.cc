@@ -133,6 +133,7 @@ Attr Core::AttrOf(const pb::Attr& from, uint64_t since, bool own) {
   attr.leased = (mode != LeaseMode::kNone && leases.Take(attr.inode, mode, S_ISDIR(attr.mode), since)) ||
                 leases.HeldSince(attr.inode, since);
   attr.leased = attr.leased && leases.Learn(attr, since);
+  if (from.path_lease()) leases.TakePath(attr, since);
   if (attr.leased && S_ISDIR(attr.mode)) leases.LearnEntries(attr.inode, from.entries());
   if (attr.leased && from.has_quota()) leases.LearnQuota(attr.inode, from.quota(), since);
   if (own && !attr.leased) leases.Changed(attr.inode);

@@ -10,6 +10,7 @@
 namespace shoal::client {
 namespace {
 constexpr size_t kFewChunks = 4;
+constexpr uint8_t kPathUses = 16;
 constexpr Duration kLocated = 30s;  // how long a closed file's chunk locations are kept; chunks may move
 }  // namespace
 
@@ -19,11 +20,33 @@ bool LeaseBook::Take(InodeId inode, LeaseMode mode, bool directory, uint64_t sin
   if (held.state != LeaseState::kHeld) held.taken = ++clock_;
   held.state = *Next(held.state, LeaseEvent::kGrant);
   held.mode = std::max(held.mode, mode);
-  held.for_appends = false;
+  held.for_appends = held.path = false;
   if (mode == LeaseMode::kExclusive) held.appends_from = 0;
   held.directory = directory;
   Record(inode, held);
   return true;
+}
+
+void LeaseBook::TakePath(const Attr& attr, uint64_t since) {
+  const InodeId directory = attr.inode;
+  if (changed_[Slot(directory)] > since) return;
+  if (const auto it = held_.find(directory); it != held_.end()) {
+    const Held& known = it->second;
+    if (known.state == LeaseState::kHeld || known.changed > since || attr.change < known.attr.change) return;
+  }
+  if (!Take(directory, LeaseMode::kShared, true, since)) return;
+  Held& held = held_.at(directory);
+  held.state = *Next(held.state, LeaseEvent::kSuspend);
+  SetAttr(held, attr);
+  held.path = true;
+  held.path_uses = 0;
+}
+
+const Attr* LeaseBook::UsePath(InodeId directory) {
+  const auto it = held_.find(directory);
+  if (it == held_.end() || !it->second.path || it->second.path_uses == kPathUses) return nullptr;
+  ++it->second.path_uses;
+  return &it->second.attr;
 }
 
 void LeaseBook::Raise(InodeId inode, uint64_t since) {
@@ -81,7 +104,7 @@ void LeaseBook::Changed(InodeId inode) {
     return;
   }
   it->second.changed = ++clock_;
-  it->second.sure = false;
+  it->second.sure = it->second.path = false;
   it->second.quota.reset();  // the change may have been a rename into another quota
   it->second.parent = {};
 }
@@ -295,7 +318,7 @@ void LeaseBook::Suspend(InodeId inode, std::string_view name) {
   recalled_[Slot(inode)] = ++clock_;
   Held& held = held_.at(inode);
   held.state = *Next(held.state, LeaseEvent::kSuspend);
-  held.sure = false;
+  held.sure = held.path = false;
   held.appends_from = 0;
   held.quota.reset();
   if (!name.empty()) SetName(held, name, kUnsure);

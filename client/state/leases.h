@@ -35,12 +35,14 @@ class LeaseBook {
     bool directory = false;
     // If not 0, this is an append lease: although the mode is kShared, this client alone may write from this offset on.
     uint64_t appends_from = 0;
-    bool for_appends = false;       // suspended while another client appends, so the cached size may be outdated
-    uint64_t taken = 0;             // Now() when `state` last became kHeld
-    uint64_t changed = 0;           // Now() when this client last changed the inode
-    uint64_t written = 0;           // Now() at the last call of Written for the inode
-    Attr attr;                      // the last known attributes; attr.inode is null if there are none
-    bool sure = false;              // `attr` is still current
+    bool for_appends = false;  // suspended while another client appends, so the cached size may be outdated
+    uint64_t taken = 0;        // Now() when `state` last became kHeld
+    uint64_t changed = 0;      // Now() when this client last changed the inode
+    uint64_t written = 0;      // Now() at the last call of Written for the inode
+    Attr attr;                 // the last known attributes; attr.inode is null if there are none
+    bool sure = false;         // `attr` is still current
+    bool path = false;         // under a path lease, the permissions in `attr` are current even if it is not `sure`
+    uint8_t path_uses = 0;     // how often UsePath has returned `attr`
     std::optional<uint64_t> quota;  // id of the nearest quota that counts the inode, or 0; unset if unknown
     // A directory's cached names. A null inode means that the name does not exist. If `complete` is set, names that are
     // not in the map don't exist either.
@@ -70,6 +72,16 @@ class LeaseBook {
   // Records a lease that came with the answer to a request sent at `since`, a value of Now(). Returns false and records
   // nothing if the lease may have been recalled since then, or the client has reconnected.
   bool Take(InodeId inode, LeaseMode mode, bool directory, uint64_t since);
+  // Like Take and Learn, for a path lease on a directory. It is kept as a suspended lease, so it caches no names.
+  void TakePath(const Attr& attr, uint64_t since);
+  // Returns the attributes under a path lease, or null. Only their mode, owner, group and ACLs are current.
+  const Attr* FindPath(InodeId directory) const {
+    auto it = held_.find(directory);
+    return it != held_.end() && it->second.path ? &it->second.attr : nullptr;
+  }
+  // Like FindPath, but returns null after a few calls, until TakePath is called again. The caller then asks the
+  // metaserver, and so gets an ordinary lease if the other clients have left the directory.
+  const Attr* UsePath(InodeId directory);
   // Makes the lease on `inode` exclusive, because the answer to a request sent at `since` says that no other client has
   // one. Does nothing unless the lease has been held since then.
   void Raise(InodeId inode, uint64_t since);

@@ -102,7 +102,8 @@ Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
 }
 
 void KernelCaches::GivesPermissions(const client::Attr& attr, uint32_t thread) {
-  if (thread != 0 && attr.leased && S_ISDIR(attr.mode)) answered_.Add(thread, attr.inode, {});
+  if (thread != 0 && S_ISDIR(attr.mode) && (attr.leased || fs_.engine().FindPathLease(attr.inode)))
+    answered_.Add(thread, attr.inode, {});
 }
 
 Task<void> KernelCaches::DropPart(InodeId inode, const std::string& name) {

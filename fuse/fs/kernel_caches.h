@@ -76,6 +76,11 @@ class KernelCaches : public client::Caches {
   // before the lease is given up.
   bool IsExpiring(InodeId directory) const { return expiring_.contains(directory); }
 
+  // Returns whether some name that the kernel has cached in the directory may not have timed out yet.
+  bool TrustsNames(InodeId directory) const { return TimeLeft(directory) > Duration(); }
+  // Lets the kernel cache no more names of the directory for a while, as after another mount has changed it.
+  void StopCaching(InodeId directory) { cached_.Share(directory, std::chrono::steady_clock::now()); }
+
   Task<void> BeforeRecall(InodeId inode) override;
   Task<void> Drop(InodeId inode, bool directory) override;
   Task<void> DropPart(InodeId inode, const std::string& name) override;

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "client/base/xattrs.h"
 #include "common/base/limits.h"
 #include "common/cluster/acl.h"
 #include "fuse/fs/convert.h"
@@ -16,10 +17,22 @@
 namespace shoal::fuse {
 namespace {
 
+// Returns what a path lease says of a directory, if that is all that `thread` needs. A GETATTR does not say whether it
+// serves a permission check or a stat(2), which must show the current times. So this looks at the system call.
+Task<std::optional<client::Attr>> PermissionsForWalk(MountFs& fs, InodeId directory, uint32_t thread) {
+  const SystemCall made = co_await fs.processes().CallOf(thread);
+  const client::Attr* known = made.WorksOnName() ? fs.engine().UsePathLease(directory) : nullptr;
+  co_return known ? std::optional(*known) : std::nullopt;
+}
+
 Op Getattr(MountFs& fs, Call call, InodeId inode, KernelFiles::Use use) {
   call.Arm();
   if (fs.caches().HasDoubts()) co_await fs.caches().SettleDoubts();
-  auto attr = co_await fs.engine().GetAttr(call.cred(), inode);
+  std::optional<client::Attr> walked;
+  if (fs.engine().FindPathLease(inode)) walked = co_await PermissionsForWalk(fs, inode, call.thread());
+  Result<client::Attr> attr;
+  if (walked) attr = std::move(*walked);
+  else attr = co_await fs.engine().GetAttr(call.cred(), inode);
   if (attr && use == KernelFiles::Use::kCheck && fs.files().MayHideStores(*attr)) {
     const KernelFilePtr file = fs.files().Find(inode);
     if (file->pages.cached.length() > 0) co_await fs.pages().DropAll(*file);
@@ -130,8 +143,14 @@ Op Getxattr(MountFs& fs, Call call, InodeId inode, std::string name, size_t size
   // (__get_acl() in Linux's fs/posix_acl.c). That is safe only under a lease. So fetch the attributes, which bring a
   // lease, and invalidate the ACL below if the lease did not last.
   const bool is_acl = IsAclName(name);
-  if (is_acl && !fs.engine().HeldSince(inode, fs.engine().LeaseClock()))
+  if (is_acl && !fs.engine().HeldSince(inode, fs.engine().LeaseClock()) && !fs.engine().FindPathLease(inode))
     (void)co_await fs.engine().GetAttr(call.cred(), inode);
+  const client::Attr* directory = is_acl ? fs.engine().FindPathLease(inode) : nullptr;
+  if (const std::optional<std::string_view> acl = directory ? client::AclOf(*directory, name) : std::nullopt) {
+    if (acl->empty()) call.Error(ENODATA);
+    else AnswerSized(call, acl->data(), acl->size(), size);
+    co_return;
+  }
   const uint64_t since = fs.engine().LeaseClock();
   auto value = co_await fs.engine().GetXattr(call.cred(), inode, name);
   if (is_acl && !fs.engine().HeldSince(inode, since)) fs.caches().DropAttributes(inode);

@@ -179,7 +179,8 @@ Op Rmdir(MountFs& fs, Call call, InodeId parent, std::string name) {
 Task<bool> Confirm(MountFs& fs, CredPtr cred, InodeId parent, std::string name, InodeId inode) {
   constexpr int kTries = 3;
   for (int i = 0; i < kTries; ++i) {
-    static_cast<void>(co_await fs.engine().GetAttr(*cred, parent));  // gets the directory's lease
+    if (!fs.caches().TrustsNames(parent)) break;  // waiting for timeouts then costs nothing
+    co_await fs.engine().LeaseNames(*cred, parent);
     const NameLease lease(fs, parent);
     Result<client::Attr> now = co_await fs.engine().Lookup(*cred, parent, name);
     if (now && now->inode == inode && lease.Holds()) co_return true;
@@ -232,6 +233,8 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
   fs.removed().Lost(renamed->replaced);
   const bool exchange = (flags & RENAME_EXCHANGE) != 0;
   const bool cached = fs.caches().Moved(parent, name, new_parent, new_name, exchange, call.thread());
+  // More renames may follow, and each cached name that they bring along would make this mount or another one wait.
+  if (!to.Holds()) fs.caches().StopCaching(parent);
   bool sure = true;
   if (cached && !to.Holds() && !fs.caches().IsExpiring(new_parent))
     sure = co_await Confirm(fs, call.cred_ptr(), new_parent, new_name, renamed->inode);

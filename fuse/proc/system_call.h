@@ -40,6 +40,13 @@ class SystemCall {
            Is(SYS_splice) || Is(SYS_copy_file_range);
   }
   bool IsStat() const { return Is(SYS_fstat) || Is(SYS_newfstatat) || Is(SYS_statx); }
+  // Returns whether the call opens or changes a name. It then needs a directory's attributes only to check permissions.
+  bool WorksOnName() const {
+#ifdef SYS_open
+    if (Is(SYS_open) || Is(SYS_creat) || Is(SYS_unlink) || Is(SYS_mkdir) || Is(SYS_symlink)) return true;
+#endif
+    return Is(SYS_openat) || Is(SYS_unlinkat) || Is(SYS_mkdirat) || Is(SYS_symlinkat) || IsRename() || IsLink();
+  }
 
   // Returns the argument with this index, from 0 to 5, or 0 if the call is unknown.
   uint64_t Argument(int index) const {

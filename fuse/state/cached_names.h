@@ -101,15 +101,18 @@ class CachedNames {
     if (cached && exchange) Prolong(from, Until(to));
     return {cached, replaced};
   }
-  // Returns the names in `directory` that the kernel must revalidate because another client is changing it. For the
-  // duration kShared, Add then lets the kernel cache no new names there. The caller must invalidate the returned names,
-  // repeat this call until it returns none, and then call Expired.
-  std::vector<std::string> Take(InodeId directory, Time now) {
+  // For the duration kShared, Add lets the kernel cache no new names in `directory`.
+  void Share(InodeId directory, Time now) {
     if (shared_until_.size() >= sweep_at_) {
       std::erase_if(shared_until_, [now](auto& one) { return one.second <= now; });
       sweep_at_ = std::max(kMaxShared, 2 * shared_until_.size());
     }
     shared_until_[directory] = now + kShared;
+  }
+  // Calls Share, and returns the names in `directory` that the kernel must revalidate because another client is
+  // changing it. The caller must invalidate them, repeat this call until it returns none, and then call Expired.
+  std::vector<std::string> Take(InodeId directory, Time now) {
+    Share(directory, now);
     auto it = names_.find(directory);
     if (it == names_.end()) return {};
     std::vector<std::string> names;

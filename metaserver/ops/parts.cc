@@ -100,7 +100,8 @@ Status TellAttr(const Namespace& ns, View& view, InodeId id, const pb::InodeReco
     attr->set_quota(quotas.empty() ? 0 : quotas.front());
   }
   TRY(FillAttrAndXattrs(view, view.caller(), id, inode, attr));  // may wait for the disk: so before a lease is given
-  TRY_ASSIGN(LeaseMode mode, ns.leases.Tell(view, view.session(), id, want));
+  attr->set_path_lease(S_ISDIR(inode.mode()) && ns.leases.TellPath(view, view.session(), id));
+  TRY_ASSIGN(LeaseMode mode, attr->path_lease() ? LeaseMode::kNone : ns.leases.Tell(view, view.session(), id, want));
   attr->set_lease(static_cast<uint32_t>(mode));
   return {};
 }

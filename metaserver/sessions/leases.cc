@@ -34,9 +34,6 @@ constexpr int kLooksAtWaiters = 8;
 // back. So readers spend at most a fifth of their time waiting for recalls.
 constexpr int kPausePerRecall = 4;
 const size_t kFewAsked = TestCap<size_t>(8);
-// With more holders of an inode than this, leases are recalled rather than suspended, since each later change examines
-// all suspended holders.
-constexpr size_t kMostSuspended = 128;
 // LeaseHolder::suspended_for of a lease that is suspended for appends. Unlike other values, it stays valid when the
 // holder reconnects.
 constexpr uint64_t kForAppends = UINT64_MAX;
@@ -199,6 +196,8 @@ Status Leases::ReadNames(View& view, SessionId session, InodeId directory) {
   if (view.again() || view.snapshot() || Alone(session)) return {};
   // If the request changes something, recall the lease entirely now, rather than in two steps.
   const bool changes = view.caller().sequence() != 0;
+  if (Contention* contention = changes ? nullptr : FindContention(directory))
+    *contention = contention->AfterRead(session);
   for (const LeaseHolder& holder : table_.HoldersIfExclusive(directory)) {
     if (holder.session == session || holder.mode != LeaseMode::kExclusive) continue;
     NoteShared(directory, changes ? SessionId() : holder.session);
@@ -284,20 +283,26 @@ Status Leases::Change(View& view, SessionId session, const std::vector<InodeChan
   }
   std::vector<Wanted> conflicts;
   for (const InodeChange& change : changes) {
+    const bool contended = change.keeps_paths && ContentionOf(change.inode).AfterChange(session).contended();
+    const uint64_t spared = contended ? kForNames : change.small;
     std::optional<bool> suspends;
     const std::vector<LeaseHolder>& holders = table_.Holders(change.inode);
     for (const LeaseHolder& holder : holders) {
-      if (holder.session == session || (change.small && holder.suspended_for == MarkOf(holder.session, change.small)))
-        continue;
+      if (holder.session == session || (spared && holder.suspended_for == MarkOf(holder.session, spared))) continue;
       if (!suspends)
-        suspends = holders.size() <= kMostSuspended && (change.name.empty() || MaySuspendNames(change.inode));
+        suspends =
+            !contended && holders.size() <= kMostSuspended && (change.name.empty() || MaySuspendNames(change.inode));
       const bool enough = *suspends && holder.mode == LeaseMode::kShared && !holder.suspended_for;
       conflicts.push_back(
           {.session = holder.session, .inode = change.inode, .small = enough ? change.small : 0, .name = change.name});
     }
   }
-  if (conflicts.empty()) return {};
-  return NeedRecall(view, SessionId(), std::move(conflicts));  // no session gets priority: this one wants no lease
+  // No session gets priority after the recall, since this one wants no lease.
+  if (!conflicts.empty()) return NeedRecall(view, SessionId(), std::move(conflicts));
+  for (const InodeChange& change : changes) {
+    if (change.keeps_paths) SetContention(change.inode, ContentionOf(change.inode).AfterChange(session));
+  }
+  return {};
 }
 
 // ---- suspensions ----

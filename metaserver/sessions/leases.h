@@ -14,6 +14,7 @@
 #include "common/base/event_loop.h"
 #include "common/base/metrics.h"
 #include "common/base/result.h"
+#include "metaserver/sessions/contention.h"
 #include "metaserver/sessions/lease_table.h"
 #include "metaserver/sessions/small_changes.h"
 #include "metaserver/txn/applier.h"
@@ -65,6 +66,9 @@ enum class WriteKind {
 // An append lease is stored as an exclusive lease, alongside other clients' leases that are suspended for appends
 // (LeaseHolder::keeps_below). Its client treats it as a shared lease that also allows writing past the end of the file.
 //
+// A path lease covers only a directory's permissions and the places of its subdirectories. Clients get it while they
+// change the directory by turns (contention.h). It is stored as a shared lease that is suspended for all other names.
+//
 // A holder that does not answer within the session timeout loses its session, and its writes are fenced. Leases are
 // kept in memory only. After a restart, clients that reconnect in time reclaim theirs; later ones have lost them.
 // Owner: Core; namespace thread.
@@ -85,6 +89,10 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // append lease is enough.
   Result<LeaseMode> Tell(View& view, SessionId session, InodeId id, LeaseMode want = LeaseMode::kShared,
                          bool insist = false, uint64_t keep_below = 0);
+  // Tries to grant a path lease in place of Tell, and returns whether the session then holds one. Never waits.
+  bool TellPath(View& view, SessionId session, InodeId directory);
+  // Lets clients get ordinary leases on the directory again, until they next change it by turns.
+  void EndContention(InodeId directory);
   // Tries to grant a shared lease without waiting, for directory listings, and returns the session's lease. Returns
   // nullopt if another client holds the exclusive lease; the caller must then omit the inode's attributes.
   std::optional<LeaseMode> TellNow(SessionId session, InodeId id);
@@ -179,6 +187,12 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   void Connected(SessionId session, Connection& connection);
 
  private:
+  // With more holders of an inode than this, leases are recalled rather than suspended, since each later change
+  // examines all suspended holders.
+  static constexpr size_t kMostSuspended = 128;
+  // The change for which a path lease counts as suspended (MarkOf). It is far from InodeChange::kAttributes.
+  static constexpr uint64_t kForNames = uint64_t{1} << 63;
+
   // A truncation's new size and its session, which breaks ties. The greater one may overtake the lesser.
   using Truncation = std::pair<uint64_t, SessionId>;
   struct Wanted {
@@ -259,6 +273,9 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   uint64_t MarkOf(SessionId session, uint64_t small) const;
   LeaseMode InForce(SessionId session, InodeId id) const;
   bool MaySuspendNames(InodeId directory);
+  Contention* FindContention(InodeId directory);
+  Contention ContentionOf(InodeId directory);
+  void SetContention(InodeId directory, Contention contention);
   void HearAnswer(const std::vector<Wanted>& wanted, const pb::RecallLeasesResponse& answer, uint64_t connections);
   void Returned(const Wanted& lease, bool kept, uint64_t connections);
   void Shrink();
@@ -270,6 +287,9 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // When a name change last conflicted with other clients' leases, per directory. Indexed by inode modulo the size, so
   // directories share entries.
   std::array<SteadyTime, 1021> names_changed_{};
+  // The directories that were last changed while several clients had leases. Indexed by inode modulo the size; a new
+  // directory displaces the one in its place.
+  std::array<std::pair<InodeId, Contention>, 1021> contentions_{};
   std::map<HolderAndInode, WaitList> asked_;  // running recalls, and the tasks that wait for each
   std::unordered_map<InodeId, Recalling> recalling_;
   // Directory leases that were downgraded after kNamesTerm, but whose holders have not answered the recall yet.

@@ -2,6 +2,8 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
+
 #include "common/base/checksum.h"
 #include "metaserver/txn/view.h"
 
@@ -26,6 +28,18 @@ bool LeavesContent(pb::Method method, const google::protobuf::MessageLite& reque
   return method == pb::LINK || method == pb::SET_XATTR || method == pb::REMOVE_XATTR;
 }
 
+// Returns whether the operation only adds names, or moves or removes those of non-directories.
+bool KeepsPaths(const View& view, pb::Method method, const google::protobuf::MessageLite& request) {
+  if (method != pb::RENAME) return !OnlyNameOf(method, request).empty();
+  const auto& rename = static_cast<const pb::RenameRequest&>(request);
+  return std::ranges::none_of(view.changes(), [&](const RecordChange& change) {
+    if (change.key.kind() != KeyKind::kInode || !change.before) return false;
+    const uint64_t inode = change.key.number(0);
+    return S_ISDIR(static_cast<const pb::InodeRecord&>(*change.before).mode()) && inode != rename.parent() &&
+           inode != rename.new_parent();
+  });
+}
+
 }  // namespace
 
 std::vector<InodeChange> InodeChangesOf(const View& view, pb::Method method, Call* call) {
@@ -36,7 +50,9 @@ std::vector<InodeChange> InodeChangesOf(const View& view, pb::Method method, Cal
     if (!call || !change.before || !change.record) continue;
     const auto& before = static_cast<const pb::InodeRecord&>(*change.before);
     if (S_ISREG(before.mode()) && LeavesContent(method, call->request())) one.small = InodeChange::kAttributes;
-    if (S_ISDIR(before.mode())) one.name = OnlyNameOf(method, call->request());
+    if (!S_ISDIR(before.mode())) continue;
+    one.name = OnlyNameOf(method, call->request());
+    one.keeps_paths = KeepsPaths(view, method, call->request());
     // Mix in the directory's change counter, so that each change of the same name gets a new value and other clients
     // are told again to drop the name. A client's own rename may have put it back into its kernel's cache meanwhile.
     if (!one.name.empty()) one.small = Checksum(one.name + "/" + std::to_string(before.change()));

@@ -18,6 +18,9 @@ struct InodeChange {
   // Equal values mean that other clients must drop the same data from their caches, so they need to be asked only once.
   uint64_t small = 0;
   std::string name{};
+  // The inode is a directory whose names change, but whose permissions and subdirectories stay. Path leases survive
+  // that.
+  bool keeps_paths = false;
 };
 
 // Returns the inode changes of an operation that is about to be committed. `call` is the client's request, or null if

@@ -114,6 +114,26 @@ TEST_F(LeaseBookTest, ALeaseIsRaisedOnlyIfItWasHeldAllTheWhile) {
   EXPECT_EQ(book_.ModeOf(kFile), LeaseMode::kShared) << "answers and recalls cross";
 }
 
+TEST_F(LeaseBookTest, APathLeaseCoversOnlyThePermissions) {
+  const Attr attr{.inode = kDirectory, .mode = S_IFDIR | 0755};
+  const uint64_t before = book_.Now();
+  book_.Recall(kDirectory, LeaseMode::kNone);
+  book_.TakePath(attr, before);
+  EXPECT_FALSE(book_.FindPath(kDirectory)) << "the recall has overtaken the answer";
+  book_.TakePath(attr, book_.Now());
+  book_.LearnName(kDirectory, "a", kFile, book_.Now());
+  EXPECT_TRUE(book_.FindPath(kDirectory));
+  EXPECT_FALSE(book_.Find(kDirectory));
+  EXPECT_EQ(Find("a"), -1);
+  const uint64_t asked = book_.Now();
+  book_.Changed(kDirectory);
+  book_.TakePath(attr, asked);
+  EXPECT_FALSE(book_.FindPath(kDirectory)) << "the answer may be older than this client's own change";
+  book_.TakePath(attr, book_.Now());
+  book_.Recall(kDirectory, LeaseMode::kNone);
+  EXPECT_FALSE(book_.FindPath(kDirectory));
+}
+
 TEST_F(LeaseBookTest, ARecallEndsIt) {
   book_.LearnNames(kDirectory, {Entry("a", kFile)}, book_.Now());
   const uint64_t since = book_.Now();

@@ -1,0 +1,94 @@
+"""While several mounts change a directory by turns, they recall nothing from each other, and yet see every change."""
+
+import collections
+import itertools
+import re
+import struct
+import unittest
+from collections.abc import Callable
+
+from support.environment import needs_root
+from support.user_site import PUBLIC, UserSite
+from support.users import ANN, BOB
+
+TURNS = 30
+
+
+def acl_that_gives_bob(permissions: int) -> bytes:
+    entries = [(1, 7, -1), (2, permissions, BOB), (4, 7, -1), (16, 7, -1), (32, 7, -1)]  # tag, permissions, id
+    return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+
+
+class ContendedDirectories(unittest.TestCase):
+    def setUp(self) -> None:
+        self.site = self.enterContext(UserSite())
+        self.folders = [self.site.new_mount() / PUBLIC / "project" for _ in range(3)]
+        self.site.do(ANN, f"mkdir -m 777 {self.folders[0]}; mkdir -m 777 {self.folders[0]}/below")
+        self.ann = self.site.program(self.folders[0])
+        self.bobs = [self.site.program(folder, BOB) for folder in self.folders[1:]]
+        self.names = itertools.count()
+        self.contend()
+
+    def contend(self, turns: int = 9) -> None:
+        for program in itertools.islice(itertools.cycle([self.ann, *self.bobs]), turns):
+            program.do(f"os.close(opened('{next(self.names)}'))")
+
+    def cost_of(self, work: Callable[[], object]) -> collections.Counter[str]:
+        """Returns the requests that `work` causes, by method, and under "RECALL" the recalled leases."""
+        def counts() -> collections.Counter[str]:
+            page = self.site.metrics("metaserver")
+            found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\d+)$', page, re.M)
+            found += [("RECALL", count) for count in re.findall(r"_lease_recalls_total (\d+)$", page, re.M)]
+            return collections.Counter({method: int(count) for method, count in found})
+
+        before = counts()
+        work()
+        return counts() - before
+
+    @needs_root  # a user's mount may be unable to see the system call that a request serves
+    def test_a_new_file_costs_two_requests_and_no_recall(self) -> None:
+        cost = self.cost_of(lambda: self.contend(TURNS))
+        self.assertEqual([cost[method] for method in ("LOOKUP", "CREATE", "GET_XATTR", "RECALL")], [TURNS, TURNS, 0, 0])
+        self.assertLess(cost["GET_ATTR"], TURNS / 3)
+
+    def test_names_and_times_are_current(self) -> None:
+        times = "value = os.stat('.').st_mtime_ns, os.stat('.').st_nlink, sorted(os.listdir())"
+        for change in "os.close(opened('new'))", "os.rename('new', 'other')", "os.unlink('other')", "os.mkdir('new')":
+            self.contend()
+            self.bobs[0].do("os.path.exists('new'), os.path.exists('other'), os.stat('.')")
+            self.ann.do(change)
+            for line in times, "value = os.path.exists('new'), os.path.exists('other')":
+                self.assertEqual(self.bobs[0].run(line), self.ann.run(line), change)
+
+    @needs_root
+    def test_permissions_are_current(self) -> None:
+        access = "'.', 'system.posix_acl_access'"
+        closed, opened = acl_that_gives_bob(0), acl_that_gives_bob(7)
+        for close, reopen in (("os.chmod('.', 0o700)", "os.chmod('.', 0o777)"),
+                              (f"os.setxattr({access}, {closed!r})", f"os.setxattr({access}, {opened!r})")):
+            self.contend()
+            self.ann.do(close)
+            # The kernel alone refuses O_PATH of ".", so this shows the permissions that it has.
+            self.assertEqual(self.bobs[0].run("os.open('.', os.O_PATH)"), "EACCES", close)
+            self.ann.do(reopen)
+            self.bobs[0].do("os.close(os.open('.', os.O_PATH))")
+
+    def test_a_working_directory_follows_a_move(self) -> None:
+        shell = self.site.program(self.folders[1] / "below", BOB)
+        self.contend(TURNS)
+        self.ann.do("os.rename('below', 'moved')")
+        shell.await_answer("value = os.getcwd()", str(self.folders[1] / "moved"))
+
+    def test_a_name_that_a_rename_brings_along_is_not_kept(self) -> None:
+        poster, taker = self.bobs
+        for _ in range(5):
+            self.contend()
+            poster.do("os.close(opened('below/made')); os.stat('below/made'); os.rename('below/made', 'task')")
+            taker.do("os.unlink('task')")
+            self.assertEqual(poster.run("os.open('task', os.O_PATH)"), "ENOENT")
+
+    def test_names_are_cached_again_when_the_changes_end(self) -> None:
+        look = "for _ in range(100): os.path.exists('missing'), os.close(os.open('0', os.O_PATH))"
+        self.bobs[0].do(look)
+        cost = self.cost_of(lambda: self.bobs[0].do(look))
+        self.assertEqual([cost["LOOKUP"], cost["GET_ATTR"]], [0, 0])
