@@ -133,12 +133,14 @@ class MappedStores(unittest.TestCase):
         silent = self.site.new_mount("-o", "noatime")
         with acting_as(ANN):
             (home(silent) / self._testMethodName).read_bytes()
+        evictions = "metaserver", "shoal_metaserver_lease_evictions_total"
+        before = self.site.metric(*evictions)  # another test may have killed a mount
         with self.site.frozen(silent.name):
             a[0], b[1] = b"AB"
             a.flush()
         b.flush()
         self.check(mappings, b"AB")
-        self.assertLessEqual(self.site.metric("metaserver", "shoal_metaserver_lease_evictions_total"), 1)
+        self.assertLessEqual(self.site.metric(*evictions), before + 1)
 
     def test_a_later_write_wins_and_leaves_the_other_stores(self) -> None:
         a, b, _ = mappings = self.map_everywhere(b"....")
