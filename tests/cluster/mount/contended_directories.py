@@ -75,6 +75,7 @@ class ContendedDirectories(unittest.TestCase):
 
     def test_a_working_directory_follows_a_move(self) -> None:
         shell = self.site.program(self.folders[1] / "below", BOB)
+        shell.do("pass")  # it has entered the directory
         self.contend(TURNS)
         self.ann.do("os.rename('below', 'moved')")
         shell.await_answer("value = os.getcwd()", str(self.folders[1] / "moved"))
