@@ -2,9 +2,7 @@
 import argparse
 import json
 import os
-import re
 import shutil
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -66,11 +64,6 @@ class BenchCluster(Cluster):
         """Returns what `shoal dev status` reports about each server and the mount, by name."""
         status = json.loads(self.dev("status", "--json"))
         return {"mount": status["mount"], **{server["name"]: server for server in status["servers"]}}
-
-    def calls(self) -> Counter[str]:
-        """Returns the number of requests that the metaserver has received, by method."""
-        found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\S+)', self.metrics("metaserver"), re.M)
-        return Counter({method: int(float(count)) for method, count in found})
 
     @contextmanager
     def another_mount(self, folder: Path) -> Iterator[Path]:

@@ -12,6 +12,7 @@ import socket
 import subprocess
 import urllib.request
 import weakref
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -141,6 +142,11 @@ class Cluster:
     def metric(self, server: str, name: str) -> float:
         """Returns the sum of all the server's Prometheus series whose names begin with `name`."""
         return sum(float(line.split()[-1]) for line in self.metrics(server).splitlines() if line.startswith(name))
+
+    def calls(self) -> Counter[str]:
+        """Returns the number of requests that the metaserver has received, by method."""
+        found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\S+)', self.metrics("metaserver"), re.M)
+        return Counter({method: int(float(count)) for method, count in found})
 
     def is_well(self) -> bool:
         return self.shoal("status").returncode == 0

@@ -2,7 +2,6 @@
 
 import collections
 import itertools
-import re
 import struct
 import unittest
 from collections.abc import Callable
@@ -37,10 +36,8 @@ class ContendedDirectories(unittest.TestCase):
     def cost_of(self, work: Callable[[], object]) -> collections.Counter[str]:
         """Returns the requests that `work` causes, by method, and under "RECALL" the recalled leases."""
         def counts() -> collections.Counter[str]:
-            page = self.site.metrics("metaserver")
-            found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\d+)$', page, re.M)
-            found += [("RECALL", count) for count in re.findall(r"_lease_recalls_total (\d+)$", page, re.M)]
-            return collections.Counter({method: int(count) for method, count in found})
+            recalls = self.site.metric("metaserver", "shoal_metaserver_lease_recalls_total")
+            return self.site.calls() + collections.Counter(RECALL=int(recalls))
 
         before = counts()
         work()

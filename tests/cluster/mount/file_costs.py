@@ -6,7 +6,6 @@ import collections
 import os
 import pathlib
 import random
-import re
 import struct
 import subprocess
 from collections.abc import Callable
@@ -74,8 +73,7 @@ def read_quietly(path: pathlib.Path) -> bytes:
 def calls(site: Site) -> collections.Counter[str]:
     """Syncs the mount, then returns the number of requests that the metaserver has received, by method."""
     site.run("sync", site.mnt)
-    found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\d+)$', site.metrics("metaserver"), re.M)
-    return collections.Counter({method: int(count) for method, count in found if method not in OTHERS})
+    return collections.Counter({method: count for method, count in site.calls().items() if method not in OTHERS})
 
 
 def exceeded(site: Site, name: str, program: Callable[[], object]) -> bool:

@@ -41,9 +41,8 @@ def requests(site: Site, mount: Counted) -> Iterator[Counter[str]]:
     asynchronous, so that a program had to wait for them."""
 
     def so_far() -> Counter[str]:
-        found = re.findall(r'^shoal_metaserver_calls_total\{method="(\w+)"\} (\d+)', site.metrics("metaserver"), re.M)
         background = "KEEP_ALIVE", "HEARTBEAT", "MARKS", "RELEASE"
-        counts = Counter({method: int(count) for method, count in found if method not in background})
+        counts = Counter({method: count for method, count in site.calls().items() if method not in background})
         counts["waits"] = counts.total() - mount.early_calls()
         return counts
 
