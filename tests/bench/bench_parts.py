@@ -112,6 +112,16 @@ def need_root(why: str) -> None:
         raise Failed(f"run this as root: it {why}")
 
 
+def become_for_good(user: int) -> None:
+    """Makes this process one of `user`, without the capabilities that `acting_as` keeps.
+
+    A mount reads /proc for each request of a process that has capabilities, which is not what users pay.
+    """
+    os.setgroups([GROUP])
+    os.setgid(user)
+    os.setuid(user)
+
+
 @contextmanager
 def acting_as(user: int) -> Iterator[None]:
     """Runs the `with` block, and the programs it starts, as `user`. May be nested. Requires a start as root."""

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench_parts import Failed, acting_as
+from bench_parts import Failed, become_for_good
 
 SMALL, RECORD = 3901, 47008  # the sizes of a file and of a record in IO500's "hard" tests
 MIB = 1 << 20
@@ -270,8 +270,8 @@ def run_row(row: Row, folders: Sequence[Path], seconds: float, user: int) -> Out
         member = Member(rank, team, seconds)
         try:
             os.chdir(folders[rank])
-            with acting_as(user):
-                row(member)
+            become_for_good(user)
+            row(member)
             results.put(member.outcome)
         except Exception as error:  # noqa: BLE001 (the parent reports it)
             results.put(f"{type(error).__name__}: {error}")
