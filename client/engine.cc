@@ -71,7 +71,9 @@ void Engine::Forgotten(InodeId inode) {
   const Attr* known = leases.Find(inode);
   const bool useful = known && known->nlink > 0 && leases.held().size() < kMaxKept;
   if (!useful && !impl_->core.Find(inode)) leases.Forget(inode);
+  impl_->core.session.Disowned(inode);
 }
+Lookups& Engine::lookups() { return impl_->core.lookups; }
 bool Engine::Truncates(InodeId inode) const {
   StatePtr state = impl_->core.Find(inode);
   return state && state->writes_blocked;

@@ -15,6 +15,7 @@
 #include "client/base/attr.h"
 #include "client/base/options.h"
 #include "client/journal/journaled.h"
+#include "client/state/lookups.h"
 #include "common/base/buffer.h"
 #include "common/base/event_loop.h"
 #include "common/base/limits.h"
@@ -178,6 +179,7 @@ class Engine {
   bool MayShareNames(InodeId directory) const;
   // Nothing of it is cached any more.
   void Forgotten(InodeId inode);
+  Lookups& lookups();
   // Offset and length of writes that wait for a lease: the kernel may hold a lock on their last page until they are
   // answered.
   std::vector<std::pair<uint64_t, uint64_t>> WaitingWrites(InodeId inode) const;
@@ -235,8 +237,6 @@ class Engine {
   Task<Result<Attr>> GetAttr(const Cred& cred, InodeId inode);
   // The same from the metaserver, but kBusy if any client has the file open for writing.
   Task<Result<Attr>> GetAttrIfNoWriter(const Cred& cred, InodeId inode);
-  // Tries to get a lease that covers the directory's names, even while other clients change it. See HeldSince.
-  Task<void> LeaseNames(const Cred& cred, InodeId directory);
   // Return the directory's attributes if the client has only a path lease on it, or else null. Only their mode, owner,
   // group and ACLs are current, until Caches::Drop. Call UsePathLease in place of GetAttr: it returns null now and
   // then.

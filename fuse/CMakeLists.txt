@@ -2,10 +2,10 @@
 add_library(shoal_fuse STATIC
   proc/files.cc proc/lineage.cc proc/mappings.cc proc/own_threads.cc proc/reader.cc
   base/channel.cc base/control.cc base/creds.cc base/mount_options.cc base/unix_socket.cc
-  mounting/attach.cc mounting/file_pins.cc mounting/loss_notes.cc mounting/mount_table.cc mounting/remount.cc
+  mounting/attach.cc mounting/loss_notes.cc mounting/mount_table.cc mounting/remount.cc
   mounting/overlap.cc mounting/sharing.cc
   systemd/bus.cc systemd/units.cc
-  state/ledger.cc state/unanswered.cc
+  state/file_names.cc state/ledger.cc state/unanswered.cc
   kernel/answered_threads.cc kernel/dir_packer.cc kernel/directory_moves.cc kernel/file_steps.cc kernel/kernel_file.cc
   kernel/kernel_traits.cc kernel/notifier.cc kernel/request_queue.cc kernel/request_reader.cc kernel/sync_device.cc
   kernel/sync_hook.cc
@@ -13,7 +13,7 @@ add_library(shoal_fuse STATIC
   fs/kernel_files.cc fs/kernel_files_answers.cc fs/kernel_pages.cc fs/kernel_sizes.cc fs/mount_fs.cc
   fs/database_guard.cc fs/database_guard_berkeley.cc fs/database_guard_lmdb.cc fs/mount_locks.cc fs/mount_tops.cc
   fs/appends.cc fs/closed_locks.cc fs/companions.cc fs/former_holders.cc fs/locked_mappings.cc
-  fs/own_walk.cc fs/pinned_files.cc fs/raced_names.cc fs/rename_sources.cc fs/self_copies.cc
+  fs/own_walk.cc fs/kernel_names.cc fs/rename_sources.cc fs/self_copies.cc
   fs/size_follower.cc fs/working_dirs.cc
   ops/attr.cc ops/dirs.cc ops/files.cc ops/ioctl.cc ops/locks.cc ops/names.cc ops/ops.cc ops/ranges.cc ops/session.cc
   ops/held_requests.cc ops/key_loan.cc

@@ -16,7 +16,7 @@ add_library(shoal_metaserver STATIC
   namespace/key_root.cc namespace/viewers.cc namespace/editors.cc namespace/gates.cc namespace/storage.cc
   namespace/owners.cc namespace/buckets.cc namespace/live_rights.cc namespace/works.cc
   sessions/admission.cc sessions/client_keys.cc sessions/client_ops.cc sessions/hand_in.cc sessions/key_rights.cc
-  sessions/key_loans.cc sessions/leases_paths.cc sessions/small_changes.cc
+  sessions/key_loans.cc sessions/known_files.cc sessions/leases_paths.cc sessions/small_changes.cc
   sessions/lease_ops.cc sessions/lease_table.cc sessions/leases.cc sessions/lock_ops.cc sessions/lock_set.cc
   sessions/lock_table.cc sessions/mode.cc sessions/session_ops.cc sessions/sessions.cc sessions/succession.cc
   sessions/client_calls.cc sessions/confinement.cc sessions/foreign_claims.cc sessions/write_pause.cc

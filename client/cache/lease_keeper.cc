@@ -19,8 +19,12 @@ constexpr int kDropRounds = 100;
 constexpr int kFirstRoundWithoutReads = 2, kLastRoundWithoutReads = 9;
 constexpr Duration kReadsHeldBack = 250ms;
 constexpr Duration kLongestTurn = 10ms, kTurnIdle = 1ms;
+constexpr Duration kLeaseComes = 50ms;  // a lock waits no longer for the lease that is fetched with it
 constexpr size_t kMaxContended = 10'000;
 constexpr uint64_t kLargestPage = 64 << 10;  // the largest page size that a kernel may use
+
+// A mount opens its first session before it has caches, so this goes by its journal.
+bool IsMount(const Core& core) { return core.journal != nullptr; }
 
 // Returns whether the error means that the file no longer exists for this client, so that no retry can succeed.
 bool IsGone(ErrorCode code) {
@@ -128,8 +132,10 @@ Task<Status> LeaseKeeper::Ask(StatePtr state, LeaseMode mode, bool appends) {
   Result<pb::AcquireLeaseResponse> response =
       co_await core_.session.Call<pb::AcquireLeaseResponse>(pb::ACQUIRE_LEASE, request, state->cred, CallKind::kRead);
   if (!response) co_return Fail(std::move(response).error());
-  (void)core_.Seen(response->attr(), since);
+  const Attr attr = core_.Seen(response->attr(), since);
   if (response->append()) core_.leases.TakeAppends(state->inode, response->attr().size(), since);
+  if (attr.leased && state->IsClean() && response->extents_size() > 0)
+    opens_.TakeLocation(*state, response->extents(0));
   co_return Status{};
 }
 
@@ -154,7 +160,45 @@ Task<void> LeaseKeeper::AnswerRecall(std::shared_ptr<Request> request) {
   for (const pb::RecallLeasesRequest::One& one : message.leases()) all.Spawn(GiveUpOne(&one, &answer));
   co_await all.Join();
   if (message.has_query()) answer.set_in_use(co_await IsInUse(message.query()));
+  for (const pb::RecallLeasesRequest::One& one : message.leases()) {
+    const InodeId inode(one.inode());
+    if (core_.leases.ModeOf(inode) == LeaseMode::kNone && Disown(inode)) answer.add_disowned(inode.value);
+  }
+  for (const uint64_t file : message.removed()) HearRemoved(InodeId(file));
   request->Answer(answer);
+}
+
+bool LeaseKeeper::Disown(InodeId inode) {
+  return IsMount(core_) && !(caches_ && caches_->Knows(inode)) && core_.lookups.Disown(inode);
+}
+
+void LeaseKeeper::HearRemoved(InodeId file) {
+  if (caches_ && caches_->Knows(file)) return caches_->Orphaned(file);
+  if (!core_.Find(file)) core_.leases.Forget(file);
+  core_.session.Disowned(file);
+}
+
+void LeaseKeeper::HandBack(InodeId file) {
+  if (!core_.stopping && core_.leases.ModeOf(file) != LeaseMode::kNone) core_.tasks.Spawn(SuspendUnasked(file));
+}
+
+Task<void> LeaseKeeper::SuspendUnasked(InodeId file) {
+  const auto is_closed = [&] {
+    const StatePtr state = core_.Find(file);
+    return !state || (state->opens.count() == 0 && state->IsClean());
+  };
+  if (!is_closed() || core_.ending.IsInRecall(file)) co_return;
+  if (core_.leases.MayBuffer(file)) (void)co_await GiveUp(file, true, 0);
+  if (!is_closed() || !MaySuspend(file) || core_.leases.IsSuspended(file)) co_return;
+  co_await Suspend(file, {});
+  core_.session.HandedBack(file);
+}
+
+bool LeaseKeeper::ConfirmHandBack(InodeId file) {
+  const auto held = core_.leases.held().find(file);
+  if (!core_.leases.IsSuspended(file) || held->second.for_appends || core_.ending.IsInRecall(file)) return false;
+  core_.leases.Suspend(file, {});
+  return true;
 }
 
 Task<void> LeaseKeeper::GiveUpOne(const pb::RecallLeasesRequest::One* asked, pb::RecallLeasesResponse* answer) {
@@ -211,7 +255,7 @@ Task<bool> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared, uint64_t keep_be
     keep_shared &= !drops_all;
     if (drops_all) keep_below = 0;
   }
-  if (caches_ && !keep_shared) co_await caches_->BeforeRecall(inode);
+  co_await FinishLockedTurn(inode);
   if (contended_.erase(inode)) co_await FinishTurn(inode);
   if (core_.Find(inode)) co_await WriteOutFirst(inode);
   const bool kept = co_await WriteBackAndDrop(inode, keep_shared, keep_below);
@@ -245,6 +289,43 @@ Task<void> LeaseKeeper::FinishTurn(InodeId inode) {
     co_await core_.loop.Sleep(kTurnIdle);
     if (state->data_epoch == epoch) break;
   }
+}
+
+Task<void> LeaseKeeper::AwaitProgress(StatePtr state, Duration limit, std::function<bool()> is_over) {
+  const SteadyTime until = Core::Now() + limit;
+  const auto alarm = core_.loop.RunAfter(limit, [&state] { state->progress.WakeAll(); });
+  while (!is_over() && !core_.stopping && Core::Now() < until) co_await state->progress.Wait();
+}
+
+Task<void> LeaseKeeper::BeginLockedTurn(StatePtr state) {
+  if (turns_.size() >= kMaxContended) turns_.clear();
+  LockedTurn& turn = turns_[state->inode];
+  const bool fetches = turn.wrote && !core_.leases.MayBuffer(state->inode) && core_.may_write && !core_.stopping;
+  turn = {.epoch = state->data_epoch, .keeps_lease = fetches};
+  if (!fetches) co_return;
+  const auto asked = std::make_shared<std::optional<Status>>();
+  core_.tasks.Spawn(AskInto(state, LeaseMode::kExclusive, false, asked));
+  co_await AwaitProgress(state, kLeaseComes, [&asked] { return asked->has_value(); });
+}
+
+void LeaseKeeper::EndLockedTurn(InodeId file) {
+  const auto turn = turns_.find(file);
+  if (turn == turns_.end() || turn->second.wrote) return;
+  const StatePtr state = core_.Find(file);
+  if (state && state->data_epoch != turn->second.epoch) turn->second = {.wrote = true};
+  else turns_.erase(turn);
+  if (state) state->progress.WakeAll();
+}
+
+// Delays a recall for up to kLongestTurn while a program holds the lock. Those who wait for the lock would otherwise
+// take the lease away between that program's read and its write.
+Task<void> LeaseKeeper::FinishLockedTurn(InodeId file) {
+  const auto is_over = [this, file] {
+    const auto turn = turns_.find(file);
+    return turn == turns_.end() || !turn->second.keeps_lease || !core_.leases.MayBuffer(file);
+  };
+  if (const StatePtr state = core_.Find(file); state && !is_over())
+    co_await AwaitProgress(state, kLongestTurn, is_over);
 }
 
 Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64_t keep_below) {
@@ -435,6 +516,8 @@ void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {
   core_.snapshot_leases.EndAll();
   core_.leases.Reconnected();
   request.set_leases(true);
+  request.set_keeps_removed(IsMount(core_));
+  for (const InodeId file : caches_ ? caches_->KnownFiles() : std::vector<InodeId>()) request.add_known(file.value);
   const auto claim = [&request](InodeId inode, LeaseMode mode) {
     if (mode == LeaseMode::kExclusive) request.add_exclusive(inode.value);
     else request.add_shared(inode.value);

@@ -1,8 +1,10 @@
 // LeaseKeeper: acquires the client's leases, and gives them up when the metaserver recalls them.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
+#include <unordered_map>
 #include <unordered_set>
 #include <vector>
 
@@ -56,7 +58,19 @@ class LeaseKeeper {
   // bytes. `mapped` says that the writes are pages of a memory mapping.
   bool MayGather(const InodeState& state, bool mapped, uint64_t offset = 0) const;
 
+  // Suspends the lease on a closed file in the background, and tells the metaserver. Call it when another client will
+  // probably use the file next, so that it need not wait for a recall.
+  void HandBack(InodeId file);
+  // Call when the client has got an exclusive lock on all of a file. If it wrote the file under its last such lock,
+  // this gets the exclusive lease at once, and keeps it until EndLockedTurn. Waits only briefly, and never fails.
+  Task<void> BeginLockedTurn(StatePtr state);
+  void EndLockedTurn(InodeId file);
+
   // ---- events of the session ----
+  // Return whether the metaserver may be told now that the kernel does not know the inode, or that the file's lease is
+  // suspended. If so, answers to earlier requests no longer count.
+  bool Disown(InodeId inode);
+  bool ConfirmHandBack(InodeId file);
   // Handles the metaserver's RECALL_LEASES request, and answers it in the background.
   void Recall(Request request);
   // Forgets all leases and invalidates what they covered, since other clients may have changed anything. `certain` is
@@ -92,7 +106,11 @@ class LeaseKeeper {
   Task<bool> DropEnd(StatePtr state, uint64_t end);
   bool MaySuspend(InodeId inode) const;
   Task<void> Suspend(InodeId inode, std::string name);
+  Task<void> SuspendUnasked(InodeId file);
+  void HearRemoved(InodeId file);
   Task<void> FinishTurn(InodeId inode);
+  Task<void> FinishLockedTurn(InodeId file);
+  Task<void> AwaitProgress(StatePtr state, Duration limit, std::function<bool()> is_over);
   Task<void> FlushAndDrop(StatePtr state, bool drop, bool directory);
   void ServeReads(InodeId inode, bool serve) {
     core_.ending.Advance(inode, serve ? LeaseEvent::kResumeReads : LeaseEvent::kStopReads);
@@ -110,6 +128,14 @@ class LeaseKeeper {
   WaitList given_up_;
   // Files on which a write was waiting for the lease when the last recall ended. Their next recall is briefly delayed.
   std::unordered_set<InodeId> contended_;
+  // The time for which a program holds an exclusive lock on all of a file.
+  struct LockedTurn {
+    uint64_t epoch = 0;        // InodeState::data_epoch at its start
+    bool keeps_lease = false;  // the lease was fetched for it, and it has not ended
+    bool wrote = false;        // it has ended, and the file was written during it
+  };
+  // Each file's current turn, or its last one if that wrote.
+  std::unordered_map<InodeId, LockedTurn> turns_;
   std::vector<PendingInvalidations::One> inherited_lost_;
 };
 

@@ -45,6 +45,8 @@ class OpenFiles {
   // Caches the chunk locations from the answer to a lookup, for an open that is expected to follow.
   void Expect(const pb::AttrResponse& found);
 
+  void TakeLocation(InodeState& state, const pb::Extent& extent) { locator_.Put(state, extent); }
+
   // ---- opens that the client has answered by itself under a lease ----
   // Returns whether another open may be reported to the metaserver in the background now.
   bool MayReport() const { return unanswered_ < kMaxUnanswered && core_.session.MayCallEarly(); }

@@ -44,13 +44,6 @@ Task<Result<Attr>> Engine::GetAttrIfNoWriter(const Cred& cred, InodeId inode) {
   co_return co_await FetchAttr(impl_->core, cred, inode, std::move(request));
 }
 
-Task<void> Engine::LeaseNames(const Cred& cred, InodeId directory) {
-  if (impl_->core.leases.Find(directory)) co_return;
-  pb::GetAttrRequest request;
-  request.set_for_names(true);
-  static_cast<void>(co_await FetchAttr(impl_->core, cred, directory, std::move(request)));
-}
-
 const Attr* Engine::FindPathLease(InodeId directory) const { return impl_->core.leases.FindPath(directory); }
 
 const Attr* Engine::UsePathLease(InodeId directory) { return impl_->core.leases.UsePath(directory); }

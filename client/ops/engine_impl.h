@@ -99,6 +99,8 @@ class EngineImpl final : private SessionListener {
   void FillKeepAlive(pb::KeepAliveRequest& request) override;
   void HearKeepAlive(const pb::KeepAliveResponse& response) override;
   bool IsClosed(InodeId inode) const override;
+  bool Disowns(InodeId inode) override { return leases.Disown(inode); }
+  bool HandsBack(InodeId file) override { return leases.ConfirmHandBack(file); }
   Task<std::shared_ptr<const Cred>> RenewCredentials(const Cred& refused) override;
   Task<std::vector<InodeId>> TopsOf(const Cred& refused) override;
   using Hear = void (EngineImpl::*)(Request);

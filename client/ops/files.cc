@@ -19,6 +19,10 @@ Task<Result<Opened>> OpenSnapshotList(Engine& engine, EngineImpl& parts, const C
   co_return opened;
 }
 
+Task<void> HandBackOnceCommitted(EngineImpl* engine, StatePtr state) {
+  if (co_await engine->writer.AwaitCommit(state)) engine->leases.HandBack(state->inode);
+}
+
 void EndHandle(EngineImpl& engine, HandlePtr handle) {
   StatePtr state = handle->state();
   engine.opens.GotNone(*state);
@@ -26,7 +30,9 @@ void EndHandle(EngineImpl& engine, HandlePtr handle) {
   const bool writes = handle->writes();
   handle.reset();
   state->closing_handles -= writes;
-  engine.opens.End(std::move(state), writes);
+  const bool hands_back = state->opens.count() == 1 && std::exchange(state->hands_back, false);
+  engine.opens.End(state, writes);
+  if (hands_back) engine.core.tasks.Spawn(HandBackOnceCommitted(&engine, std::move(state)));
 }
 
 // Keeps the file open until its overdue writes have ended. The metaserver would otherwise check them against the file's
@@ -229,12 +235,16 @@ Task<Status> Engine::SetLock(const Cred& cred, const Handle& handle, uint64_t ow
   const Status usable = handle.state_->lock_users.Check(handle.number());
   if (usable) handle.state_->lock_users.Locked(handle.number(), owner, flock);
   else (void)co_await impl_->locks.Unlock(cred, key, range);
+  const bool covers_all = range.start == 0 && range.end == LockRange::kEnd;
+  if (usable && wait_id != 0 && range.exclusive && covers_all && handle.writes())
+    co_await impl_->leases.BeginLockedTurn(handle.state_);
   co_return usable;
 }
 
 Task<Status> Engine::Unlock(const Cred& cred, InodeId inode, uint64_t owner, bool flock, const LockRange& range) {
   const Locks::Key key{inode, owner, flock};
   impl_->core.activity.Unlocks(cred);
+  impl_->leases.EndLockedTurn(inode);
   // If data is still buffered from a lease that was lost, flush it before unlocking. There is no lease to recall, so
   // nothing else would make the lock's next holder wait for that data.
   const StatePtr state = impl_->core.Find(inode);

@@ -64,6 +64,24 @@ Task<Result<Attr>> Remove(EngineImpl& engine, const Cred& cred, pb::Method metho
   co_return attr;
 }
 
+// Repeats the request if the client may have disowned the file that it finds meanwhile (lookups.h). Stores in `*since`
+// the value of LeaseBook::Now before the last attempt.
+Task<Result<pb::AttrResponse>> SendLookup(Core& core, const Cred& cred, pb::LookupRequest& request, uint64_t* since) {
+  constexpr int kMostTries = 100;
+  InodeId guarded;
+  std::optional<Lookups::Found> guard;
+  for (int tries = 1;; ++tries) {
+    const uint64_t began = core.lookups.Now();
+    *since = core.leases.Now();
+    Result<pb::AttrResponse> response =
+        co_await core.session.Call<pb::AttrResponse>(pb::LOOKUP, request, cred, CallKind::kRead);
+    const InodeId found(response ? response->attr().inode() : 0);
+    if (!found || found == guarded || !core.lookups.MayBeDisowned(found, began) || tries == kMostTries)
+      co_return response;
+    guard.emplace(core.lookups, guarded = found);
+  }
+}
+
 }  // namespace
 
 Task<Result<Attr>> Engine::Lookup(const Cred& cred, InodeId parent, std::string_view name, bool to_read) {
@@ -110,9 +128,8 @@ Task<Result<Attr>> Engine::LookUpEntry(const Cred& cred, InodeId parent, std::st
   request.set_may_read(impl_->small_files.AreRead());
   request.set_with_directory(with_directory);
   if (plain && impl_->ahead.LooksUp(cred, parent)) co_await impl_->ahead.ListAll(cred, parent);
-  const uint64_t since = leases.Now();
-  Result<pb::AttrResponse> response =
-      co_await impl_->core.session.Call<pb::AttrResponse>(pb::LOOKUP, request, cred, CallKind::kRead);
+  uint64_t since = 0;
+  Result<pb::AttrResponse> response = co_await SendLookup(impl_->core, cred, request, &since);
   if (response && response->has_directory()) (void)impl_->core.Seen(response->directory(), since);
   const bool absent = !response && response.error().code == ErrorCode::kNotFound;
   if (plain && (response || absent)) {
@@ -191,6 +208,7 @@ Task<Result<Opened>> Engine::Create(const Cred& cred, InodeId parent, std::strin
     impl_->opens.TakeAnswer(*state, *response);
   }
   if (opened.created) state->made_here = true;
+  if (opened.created && !unnamed) state->hands_back = impl_->core.leases.FindPath(parent) != nullptr;
   opened.attr = impl_->core.Seen(response->attr(), change.since());
   co_return opened;
 }
@@ -420,6 +438,7 @@ Task<Result<Engine::Renamed>> Engine::Rename(const Cred& cred, InodeId parent, s
     if (StatePtr state = impl_->core.Find(changed); state && state->opens.count() > 0)
       impl_->core.RefreshInBackground(std::move(state));
   }
+  if (leases.FindPath(new_parent) && !leases.IsDirectory(inode)) impl_->leases.HandBack(inode);
   Renamed renamed{inode, FromProto(response->replaced())};
   renamed.replaced.inode = replaced;
   co_return renamed;

@@ -25,33 +25,43 @@ Task<void> ReadAhead::Fetch(std::shared_ptr<ReadAhead> self, std::shared_ptr<Blo
   self->done.WakeAll();
 }
 
-void ReadAhead::Begin(uint64_t begin, uint64_t end) {
+std::shared_ptr<ReadAhead::Block> ReadAhead::NewBlock(uint64_t begin, uint64_t end) {
   auto block = std::make_shared<Block>();
   block->begin = begin;
   block->end = end;
   block->epoch = state->data_epoch;
-  blocks[begin / kBlock] = block;
-  core.tasks.Spawn(Fetch(shared_from_this(), std::move(block)));
+  core.tasks.Spawn(Fetch(shared_from_this(), block));
+  return block;
+}
+
+void ReadAhead::Discard(const std::shared_ptr<Block>& block) {
+  std::erase_if(blocks, [&](const auto& entry) { return entry.second == block; });
+  std::erase(records, block);
 }
 
 std::shared_ptr<ReadAhead::Block> ReadAhead::Find(uint64_t offset) const {
+  if (!records.empty() && records.front()->Covers(offset)) return records.front();
   const auto it = blocks.find(offset / kBlock);
-  return it != blocks.end() && it->second->begin <= offset && offset < it->second->end ? it->second : nullptr;
+  return it != blocks.end() && it->second->Covers(offset) ? it->second : nullptr;
 }
 
 void ReadAhead::DropOld(uint64_t before) {
   const auto now = Core::Now();
   blocks.erase(blocks.begin(), blocks.lower_bound(before));
-  const size_t unused = std::erase_if(blocks, [&](const auto& entry) {
-    const Block& block = *entry.second;
-    return block.epoch != state->data_epoch || (block.done && now - block.when > 1s);
-  });
+  const auto is_old = [&](const std::shared_ptr<Block>& block) {
+    return block->epoch != state->data_epoch || (block->done && now - block->when > 1s);
+  };
+  const size_t unused = std::erase_if(blocks, [&](const auto& entry) { return is_old(entry.second); });
+  if (!records.empty() && is_old(records.front())) {
+    records.clear();
+    stride = {};
+  }
   if (unused > 0) run = 0;  // prefetched data was discarded, so go back to small fetches
 }
 
 bool ReadAhead::Expire() {
   DropOld(0);
-  return !blocks.empty();
+  return !blocks.empty() || !records.empty();
 }
 
 // Fetches more than was asked for if the read continues a series of small reads. This is needed because the kernel
@@ -63,11 +73,24 @@ void ReadAhead::Widen(uint64_t offset, size_t length) {
   Begin(offset, std::min(offset + bytes, (offset / kBlock + 1) * kBlock));
 }
 
+// `follows` says that the read is sequential, or nearly so, which the rest of Advance sees to.
+void ReadAhead::FollowStride(uint64_t offset, size_t length, bool follows) {
+  if (!stride.Note(offset, length) || follows) return records.clear();
+  while (!records.empty() && (records.front()->step < stride.steps())) records.pop_front();
+  DropOld(0);
+  if (core.options.read_ahead <= kSmallFileBytes || !state->IsClean()) return;
+  while (const std::optional<Stride::Range> range = stride.Next(state->size(), core.options.read_ahead)) {
+    records.push_back(NewBlock(range->begin, range->end));
+    records.back()->step = range->step;
+  }
+}
+
 void ReadAhead::Advance(uint64_t offset, size_t length) {
   const bool sequential = offset == next;
   const bool follows = sequential || (bridges_gaps && offset > next && offset - next <= kSmallRead);
   next = offset + length;
   if (!sequential) window = 0;
+  FollowStride(offset, length, follows);
   if (!follows) {
     run = 0;
     blocks.clear();
@@ -104,7 +127,7 @@ Task<Result<Payload>> ReadAhead::Read(uint64_t offset, size_t length) {
     }
     while (!block->done) co_await done.Wait();
     if (!block->result || block->epoch != state->data_epoch) {
-      std::erase_if(blocks, [&](const auto& entry) { return entry.second == block; });
+      Discard(block);
       if (block->epoch == state->data_epoch && HasTimedOut(block->result.error()))
         co_return Fail(block->result.error());
       continue;  // the prefetch failed or is outdated, so the next iteration reads directly
@@ -127,7 +150,7 @@ Task<Result<Payload>> ReadAhead::Read(uint64_t offset, size_t length) {
     if (got == want) continue;
     if (at >= state->size()) break;
     // The block is short because the file has grown since it was fetched. Discard it, and read the rest directly.
-    std::erase_if(blocks, [&](const auto& entry) { return entry.second == block; });
+    Discard(block);
   }
   // At the end of the file, free the blocks now, since the file may stay open for a long time.
   if (offset + length >= state->size()) blocks.clear();

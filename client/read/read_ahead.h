@@ -1,10 +1,12 @@
-// ReadAhead: prefetches the data that a sequential reader will ask for next.
+// ReadAhead: prefetches the data that a sequential or strided reader will ask for next.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <memory>
 
 #include "client/read/reader.h"
+#include "client/read/stride.h"
 
 namespace shoal::client {
 
@@ -31,15 +33,21 @@ struct ReadAhead : std::enable_shared_from_this<ReadAhead> {
 
  private:
   struct Block {
-    uint64_t begin = 0, end = 0;  // file offsets, within one aligned MiB
+    uint64_t begin = 0, end = 0;  // file offsets; in `blocks`, within one aligned MiB
     Result<Payload> result = Payload();
     bool done = false;
     SteadyTime when{};
     uint64_t epoch = 0;
+    int64_t step = 0;  // in `records`, the step of `stride` for which it was fetched
+
+    bool Covers(uint64_t offset) const { return begin <= offset && offset < end; }
   };
   static constexpr uint64_t kBlock = 1 << 20;
   Task<void> Fetch(std::shared_ptr<ReadAhead> self, std::shared_ptr<Block> block);
-  void Begin(uint64_t begin, uint64_t end);
+  std::shared_ptr<Block> NewBlock(uint64_t begin, uint64_t end);
+  void Begin(uint64_t begin, uint64_t end) { blocks[begin / kBlock] = NewBlock(begin, end); }
+  void Discard(const std::shared_ptr<Block>& block);
+  void FollowStride(uint64_t offset, size_t length, bool follows);
   std::shared_ptr<Block> Find(uint64_t offset) const;
   void Widen(uint64_t offset, size_t length);
   void Advance(uint64_t offset, size_t length);
@@ -54,6 +62,8 @@ struct ReadAhead : std::enable_shared_from_this<ReadAhead> {
   uint64_t window = 0;                                // bytes to fetch ahead; doubles up to options.read_ahead
   uint32_t run = 0;                                   // small reads in the current series that needed a fetch
   uint64_t run_epoch = 0;
+  Stride stride;
+  std::deque<std::shared_ptr<Block>> records;  // prefetched for `stride`, in the order in which they are expected
 };
 
 }  // namespace shoal::client

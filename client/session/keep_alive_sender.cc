@@ -91,7 +91,7 @@ Task<void> KeepAliveSender::SendOne() {
   const BootTime asked = BootNow();
   pb::KeepAliveRequest request;
   request.set_session(link_.session());
-  releases_.FillKeepAlive(request, listener_);
+  releases_.FillKeepAlive(request);
   request.set_sync(unsynced_.Many() || (replay_ && !refused_));
   request.set_inodes(inodes_.wanted());
   request.set_brief_trust(link_.liveness().brief_trust());

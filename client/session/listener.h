@@ -63,6 +63,12 @@ class SessionListener {
   // Returns true if this client keeps no state for the inode, and so neither has it open nor is opening it.
   virtual bool IsClosed(InodeId inode) const = 0;
 
+  // ---- RELEASE ----
+  // Called just before the metaserver is told that the kernel does not know an inode, or that a lease is suspended.
+  // Return false if that is no longer so.
+  virtual bool Disowns(InodeId) { return false; }
+  virtual bool HandsBack(InodeId) { return false; }
+
   // Called when the metaserver has denied a request with the credentials `refused`. Returns the calling process's
   // current credentials, or null if no change of them is known.
   virtual Task<std::shared_ptr<const Cred>> RenewCredentials(const Cred& refused) = 0;

@@ -23,6 +23,7 @@ Task<Status> SendParts(std::shared_ptr<Connection> connection, const pb::OpenSes
     bool any = CopyPart(request->open_inodes(), first, part.mutable_open_inodes());
     any |= CopyPart(request->writing(), first, part.mutable_writing());
     any |= CopyPart(request->locks(), first, part.mutable_locks());
+    any |= CopyPart(request->known(), first, part.mutable_known());
     any |= CopyPart(request->shared(), first, part.mutable_shared());
     any |= CopyPart(request->exclusive(), first, part.mutable_exclusive());
     if (!any) co_return Status{};
@@ -40,6 +41,7 @@ Task<Status> SendListsAhead(std::shared_ptr<Connection> connection, pb::OpenSess
   request->clear_open_inodes();
   request->clear_writing();
   request->clear_locks();
+  request->clear_known();
   request->clear_shared();
   request->clear_exclusive();
   co_return Status{};

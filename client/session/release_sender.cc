@@ -27,9 +27,29 @@ void ReleaseSender::BeganWriting(InodeId inode) {
   else std::erase(written_, inode);
 }
 
+void ReleaseSender::Disowned(InodeId inode) {
+  disowned_.push_back(inode);
+  SendSoon();
+}
+
+void ReleaseSender::HandedBack(InodeId file) {
+  if (handed_back_.size() < kMaxReleased) handed_back_.push_back(file);
+  SendSoon();
+}
+
+void ReleaseSender::AddUnneeded(pb::ReleaseRequest& request) {
+  for (size_t count = 0; count < kMaxReleased && !disowned_.empty(); ++count, disowned_.pop_back()) {
+    if (listener_.Disowns(disowned_.back())) request.add_disowned(disowned_.back().value);
+  }
+  for (const InodeId file : std::exchange(handed_back_, {})) {
+    if (listener_.HandsBack(file)) request.add_suspended(file.value);
+  }
+}
+
 void ReleaseSender::SendSoon() {
   if (link_.closed() || sending_) return;
-  if (released_.size() >= kReleaseBatch) {
+  // Another client may be about to use a file whose lease was handed back.
+  if (released_.size() + disowned_.size() >= kReleaseBatch || !handed_back_.empty()) {
     tasks_.Spawn(Send());
   } else if (!timer_) {
     timer_ = loop_.RunAfter(kReleaseDelay, [this] {
@@ -55,6 +75,7 @@ Task<void> ReleaseSender::Send() {
     more = !released_.empty();
     for (InodeId inode : sent) request.add_inodes(inode.value);
     for (InodeId inode : std::exchange(written_, {})) request.add_written(inode.value);
+    AddUnneeded(request);
     PendingReply pending = connection->Call(pb::RELEASE, request, Payload(), MetaLink::kTryTime);
     Result<Reply> reply = co_await pending;
     if (!reply && reply.error().code != ErrorCode::kSessionEnded)
@@ -68,9 +89,9 @@ void ReleaseSender::FillOpen(pb::OpenSessionRequest& request) const {
   for (InodeId inode : released_) request.add_open_inodes(inode.value);
 }
 
-void ReleaseSender::FillKeepAlive(pb::KeepAliveRequest& request, const SessionListener& listener) {
+void ReleaseSender::FillKeepAlive(pb::KeepAliveRequest& request) {
   const auto open =
-      std::stable_partition(unsure_.begin(), unsure_.end(), [&](InodeId inode) { return listener.IsClosed(inode); });
+      std::stable_partition(unsure_.begin(), unsure_.end(), [&](InodeId inode) { return listener_.IsClosed(inode); });
   const auto told = std::min<ptrdiff_t>(open - unsure_.begin(), kMaxReleased);
   for (auto it = unsure_.begin(); it != unsure_.begin() + told; ++it) request.add_released(it->value);
 }

@@ -1,4 +1,4 @@
-// ReleaseSender: tells the metaserver which files the client has closed.
+// ReleaseSender: tells the metaserver which files the client has closed, or no longer needs.
 #pragma once
 
 #include <memory>
@@ -15,7 +15,8 @@ namespace shoal::client {
 // Owner: Session; runs on its event loop. Returns no errors.
 class ReleaseSender {
  public:
-  ReleaseSender(EventLoop& loop, MetaLink& link) : loop_(loop), link_(link), tasks_(loop) {}
+  ReleaseSender(EventLoop& loop, MetaLink& link, SessionListener& listener)
+      : loop_(loop), link_(link), listener_(listener), tasks_(loop) {}
 
   // Queues one close of `inode`, to be sent to the metaserver soon.
   void Released(InodeId inode);
@@ -26,11 +27,17 @@ class ReleaseSender {
   // no connection. If it arrived after the client's next permission to write (a grant), the metaserver would conclude
   // that the client has given that up.
   void BeganWriting(InodeId inode);
+  // Queues a notice that the kernel does not know the inode. If it is lost, the metaserver asks when that matters.
+  void Disowned(InodeId inode);
+  // Sends a notice that the lease on `file` is suspended. If it is lost, the metaserver recalls the lease as usual.
+  void HandedBack(InodeId file);
   // Records that the metaserver may have counted an open of `inode` twice, so that a KEEP_ALIVE corrects the count
   // later.
   void MayCountTwice(InodeId inode) { unsure_.push_back(inode); }
 
-  bool HasUnsent() const { return !released_.empty() || !written_.empty(); }
+  bool HasUnsent() const {
+    return !released_.empty() || !written_.empty() || !disowned_.empty() || !handed_back_.empty();
+  }
   bool HasUnsure() const { return !unsure_.empty(); }
   bool sending() const { return sending_; }
   // Sends the queued closes. Returns when they are sent, or when there is no connection.
@@ -41,7 +48,7 @@ class ReleaseSender {
   void FillOpen(pb::OpenSessionRequest& request) const;
   // Adds to `request` the files that are completely closed but that the metaserver may still count as open. Only one
   // such request may be in flight at a time.
-  void FillKeepAlive(pb::KeepAliveRequest& request, const SessionListener& listener);
+  void FillKeepAlive(pb::KeepAliveRequest& request);
   void KeepAliveAnswered(const pb::KeepAliveRequest& request);
 
   // Call Close and Join only after MetaLink::Close.
@@ -50,11 +57,14 @@ class ReleaseSender {
 
  private:
   void SendSoon();
+  void AddUnneeded(pb::ReleaseRequest& request);
 
   EventLoop& loop_;
   MetaLink& link_;
+  SessionListener& listener_;
   std::vector<InodeId> released_;
   std::vector<InodeId> written_;
+  std::vector<InodeId> disowned_, handed_back_;
   std::vector<InodeId> unsure_;
   bool sending_ = false;
   std::unique_ptr<EventLoop::Timer> timer_;

@@ -19,7 +19,7 @@ Session::Session(EventLoop& loop, const ClientOptions& options, RpcContext& cont
       listener_(listener),
       link_(loop, context, options.meta, listener,
             [this](std::shared_ptr<Connection> connection) { return OpenSession(std::move(connection)); }),
-      releases_(loop, link_),
+      releases_(loop, link_, listener),
       keep_alive_(loop, context, link_, listener, releases_, unsynced_, inodes_, clock_),
       requests_(loop, options, link_, listener, unsynced_, releases_, keep_alive_) {
   if (!options.journal) return;

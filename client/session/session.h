@@ -123,6 +123,11 @@ class Session {
   // Call when the file is opened for writing again. Sends any queued EndedWriting notice now, so that it can't arrive
   // late.
   void BeganWriting(InodeId inode) { releases_.BeganWriting(inode); }
+  // Queue notices that the kernel does not know an inode, and that the client has suspended its lease on a file.
+  void Disowned(InodeId inode) {
+    if (!numbers_.IsVirtual(inode)) releases_.Disowned(inode);
+  }
+  void HandedBack(InodeId file) { releases_.HandedBack(file); }
   // Sends the next keep-alive early. Call when SessionListener::FillKeepAlive has something to tell the metaserver.
   void KeepAliveSoon() { keep_alive_.SendSoon(); }
 

@@ -12,6 +12,7 @@
 #include "client/state/free_space.h"
 #include "client/state/inode_state.h"
 #include "client/state/leases.h"
+#include "client/state/lookups.h"
 #include "client/state/process_activity.h"
 #include "client/state/quota_credit.h"
 #include "client/state/snapshot_leases.h"
@@ -37,6 +38,7 @@ struct Core {
   std::unordered_map<InodeId, StatePtr> states;
   LeaseBook leases{journal};
   EndingLeases ending;
+  Lookups lookups;
   SnapshotLeases snapshot_leases{leases};
   std::unordered_set<StatePtr> to_write;  // files with writes that are buffered, in flight or not yet committed
   std::atomic<size_t> dirty_bytes{0};     // bytes buffered or in flight; atomic, as other threads read it for metrics

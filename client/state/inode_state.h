@@ -87,6 +87,7 @@ struct InodeState {
   // that this one can't repeat.
   bool fencing = false;
   bool made_here = false;   // this client created the file, and has neither written nor closed it yet
+  bool hands_back = false;  // it was created in a contended directory, so its lease is suspended at its last close
   uint64_t data_epoch = 0;  // rises when the data may have changed, which invalidates prefetched data
   WaitList progress;        // wakes tasks that wait for a change of this state, such as a finished write
   size_t awaited = 0;       // number of callers, such as fsync or a lease recall, that wait for the writes

@@ -89,6 +89,10 @@ class LeaseBook {
     auto it = held_.find(inode);
     return it == held_.end() ? LeaseMode::kNone : it->second.mode;
   }
+  bool IsDirectory(InodeId inode) const {
+    auto it = held_.find(inode);
+    return it != held_.end() && it->second.directory;
+  }
   // Makes the shared lease on `file` an append lease, which permits writes from offset `from` on. Does nothing if the
   // lease may have been recalled since the request was sent at `since`.
   void TakeAppends(InodeId file, uint64_t from, uint64_t since);
@@ -273,10 +277,12 @@ class Caches {
   // Returns false if programs have closed all the handles through which the engine has the file open with one of
   // `flags`. The engine hears of a close only some time after the program's call has returned.
   virtual Task<bool> IsStillOpen(InodeId, int /*flags*/) { co_return true; }
-  // Called before the engine gives up a recalled lease, unless the recall lets it keep a shared one. The lease is still
-  // valid, so the mount can open the file before another client removes it. That client is waiting, so this must end
-  // soon.
-  virtual Task<void> BeforeRecall(InodeId) { co_return; }
+  // Return whether the kernel knows an inode, and all non-directories that it knows. The metaserver does not delete
+  // those (lookups.h).
+  virtual bool Knows(InodeId) const { return false; }
+  virtual std::vector<InodeId> KnownFiles() const { return {}; }
+  // Called when a file that the kernel knows has no name any more. Call Engine::Forgotten once nothing holds it.
+  virtual void Orphaned(InodeId) {}
   // Called last before a recall ends the right to write the file. Waits, for a limited time, until no append that
   // reaches the engine as several writes is half written.
   virtual Task<void> FinishAppend(InodeId) { co_return; }

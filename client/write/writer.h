@@ -103,6 +103,8 @@ class Writer {
 
   // Sends the buffered writes, and the commits, that have waited for options.gather_age. Call it a few times a second.
   void Tick();
+  // Waits until no commit of the file is in flight.
+  Task<Status> AwaitCommit(StatePtr state) const;
 
  private:
   bool MayUseReserve(const InodeState& state, size_t bytes) const;
@@ -155,8 +157,6 @@ class Writer {
   static uint64_t StoredEnd(const InodeState& state) {
     return state.uncommitted.StoredEnd(state.writers.FirstPendingFrom(state.attr.size));
   }
-  // Waits until no commit of the file is in flight.
-  Task<Status> AwaitCommit(StatePtr state) const;
   Task<Status> CommitOnce(StatePtr state);
   Task<Status> SendCommit(StatePtr state, Uncommitted::Commit commit, pb::CommitWriteRequest request,
                           bool asynchronous);

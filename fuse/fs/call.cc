@@ -88,7 +88,6 @@ bool Call::Reply(Send send, const Args&... args) {
 }
 
 bool Call::Error(int error) {
-  if (error == ESTALE && req_) fs_->raced().WasStale(thread());
   fuse_req_t req = Take(error);
   return req && Sent(fuse_reply_err(req, error));
 }
@@ -119,7 +118,6 @@ bool Call::Entry(const client::Attr& attr, Duration named) {
   fs_->nodes().Told(entry.ino);
   const bool sent = Sent(fuse_reply_entry(req, &entry));
   if (!sent) fs_->nodes().Forget(entry.ino, 1);
-  if (sent && !attr.leased && fs_->MayBePinned(attr)) fs_->pins().SearchSoon();
   if (sent && !attr.leased) fs_->removed().MayBeLost(attr, WallNanoseconds());
   return sent;
 }

@@ -88,7 +88,8 @@ double AttrSeconds(const MountFs& fs, const client::Attr& attr) {
   // A write of another user than root takes set-id bits away, but the kernel only forgets times and size after one
   // (FUSE_STATX_MODSIZE in its fs/fuse/file.c): execve(2) would still go by the old mode.
   const bool set_ids = S_ISREG(attr.mode) && (attr.mode & (S_ISUID | S_ISGID));
-  const bool cached = attr.leased && !set_ids && !fs.nodes().Several(attr.inode) && fs.files().MayCache(attr);
+  const bool cached = attr.leased && !set_ids && !fs.nodes().Several(attr.inode) &&
+                      !fs.caches().IsGuarded(attr.inode) && fs.files().MayCache(attr);
   return cached ? CacheSeconds(fs.options().attr_timeout_seconds) : 0;
 }
 

@@ -77,15 +77,6 @@ FileHandle* MountFs::AddFile(uint64_t number, client::HandlePtr handle, int flag
   return &file;
 }
 
-Task<Result<FileHandle*>> MountFs::KeepOpen(uint64_t number, InodeId inode, std::vector<client::Cred> creds) {
-  for (const client::Cred& cred : creds) {
-    Result<client::Opened> opened = co_await engine_.Open(cred, inode, O_RDONLY);
-    if (opened) co_return AddFile(number, std::move(opened->handle), O_RDONLY);
-    if (opened.error().code != ErrorCode::kAccessDenied) co_return Fail(std::move(opened).error());
-  }
-  co_return Fail(ErrorCode::kAccessDenied);
-}
-
 DirHandle* MountFs::AddDir(uint64_t number, uint64_t node, client::HandlePtr handle) {
   DirHandle& dir = dirs_[number];
   dir.number = number;
@@ -221,7 +212,8 @@ Status MountFs::InheritHandles(client::Inheritance& inheritance) {
 }
 
 Status MountFs::Inherit(client::Inheritance& inheritance) {
-  nodes_.Inherit(!inheritance.planned);
+  if (!inheritance.planned) nodes_.MarkInexact();
+  names_.Inherit();
   caches_.Inherit();
   removed_.Inherit();
   rename_sources_.Inherit();
@@ -230,7 +222,6 @@ Status MountFs::Inherit(client::Inheritance& inheritance) {
   for (auto& [number, file] : files_) {
     file.kernel->inherited = true;
     LockedMappings::Inherit(*file.kernel);
-    pins_.Inherit(file.inode(), number);
     if (file.kernel->saved.followed) follower_.Exposed(file.kernel);
     file.leases = file.kernel->shared ? 0 : engine_.LeaseClock();
     if (MayOwnLocks(file)) closed_locks_.Closed(file);  // its RELEASE may be on its way

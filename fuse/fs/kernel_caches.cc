@@ -36,8 +36,10 @@ constexpr uint64_t kWorthKeeping = 64 << 10;
 KernelCaches::KernelCaches(MountFs& fs)
     : fs_(fs),
       cached_(fs.ledger()),
+      guarded_(fs.ledger(), RecordKind::kGuarded),
       answered_(fs.loop(), fs.processes(), cached_),
       moves_(fs.ledger(), kernel_),
+      tasks_(fs.loop()),
       notifier_(fs.loop()) {}
 
 void KernelCaches::Start(int fd, KernelTraits kernel) {
@@ -83,22 +85,30 @@ Task<void> KernelCaches::SettleDoubts() {
   std::erase_if(doubts_, [](const NotificationPtr& call) { return call->done; });
 }
 
-Task<void> KernelCaches::BeforeRecall(InodeId inode) {
-  const bool is_directory = inode == fs_.root() || moves_.Find(fs_.NodeOf(inode));
-  if (is_directory) co_await fs_.pins().RefreshUnleased();
-  else if (fs_.nodes().Knows(inode)) co_await fs_.pins().Refresh();
+bool KernelCaches::Knows(InodeId inode) const { return inode == fs_.root() || fs_.nodes().Knows(inode); }
+
+std::vector<InodeId> KernelCaches::KnownFiles() const {
+  std::vector<InodeId> files;
+  for (const uint64_t node : fs_.nodes().AllTold()) {
+    const InodeId inode = fs_.nodes().InodeOf(node);
+    if (!moves_.Find(node) && fs_.IsLive(inode)) files.push_back(inode);
+  }
+  return files;
+}
+
+void KernelCaches::Orphaned(InodeId file) {
+  if (notifier_.started()) fs_.names().Removed(file);
 }
 
 Task<void> KernelCaches::Drop(InodeId inode, bool directory) {
   if (!notifier_.started() || MUTATED("mount:drop")) co_return;
-  if (directory) co_await ExpireNames(inode);
+  if (directory) co_await StopUsingNames(inode, {});
   // If the lease on this open file was inherited from the mount's previous process, nothing else reports that other
   // mounts may now change the file. So start keeping the kernel's size of it up to date here.
   if (const KernelFilePtr file = fs_.files().Find(inode); file && std::exchange(file->inherited, false))
     fs_.follower().Exposed(file);
   co_await DropInode(inode, directory ? std::nullopt : std::optional<uint64_t>(0));
-  if (!directory && IsOutdated(inode) && fs_.nodes().Knows(inode)) co_await fs_.pins().AwaitKept(inode);
-  if (directory && (inode == fs_.root() || fs_.nodes().Knows(inode))) fs_.working_dirs().Recalled();
+  if (directory && Knows(inode)) fs_.working_dirs().Recalled();
 }
 
 void KernelCaches::GivesPermissions(const client::Attr& attr, uint32_t thread) {
@@ -108,9 +118,8 @@ void KernelCaches::GivesPermissions(const client::Attr& attr, uint32_t thread) {
 
 Task<void> KernelCaches::DropPart(InodeId inode, const std::string& name) {
   if (!notifier_.started()) co_return;
-  if (!name.empty()) co_await fs_.pins().RefreshUnleased();
   if (name.empty()) co_await AwaitEndsGiven(inode);
-  else co_await ExpireName(inode, name);
+  else co_await StopUsingNames(inode, name);
   co_await DropInode(inode, std::nullopt);
 }
 
@@ -170,7 +179,6 @@ bool KernelCaches::DropAttributes(InodeId inode) {
 
 void KernelCaches::Exposed(const client::Attr& last) {
   if (S_ISREG(last.mode)) fs_.follower().Exposed(fs_.files().Find(last.inode));
-  if (fs_.MayBePinned(last) && fs_.nodes().Knows(last.inode)) fs_.pins().SearchSoon();
   if (fs_.nodes().Knows(last.inode)) fs_.removed().MayBeLost(last, WallNanoseconds());
 }
 

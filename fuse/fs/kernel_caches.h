@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <unordered_set>
@@ -28,7 +29,7 @@ class MountFs;
 // Names (dentries) are only expired: the kernel looks them up again, and keeps those that are still right. Dropping one
 // that is in use would show an open file as "(deleted)", and give an overlay on this mount ESTALE for ever. Expiry
 // needs the directory's lock, which a create may hold while it waits for another mount, and some kernels can't expire
-// names at all (KernelTraits). So names get short timeouts, which a recall can wait out.
+// names at all (KernelTraits). So names get short timeouts, which a recall or a guard can wait out.
 //
 // Owner: MountFs; runs on the mount's event loop. No errors: an inode that the kernel doesn't know has nothing cached.
 class KernelCaches : public client::Caches {
@@ -72,16 +73,21 @@ class KernelCaches : public client::Caches {
   // place.
   bool Moved(InodeId from, const std::string& name, InodeId to, const std::string& new_name, bool exchange,
              uint32_t thread);
-  // Returns whether the directory's names are being expired. Names that the kernel caches there now are also expired
-  // before the lease is given up.
-  bool IsExpiring(InodeId directory) const { return expiring_.contains(directory); }
 
-  // Returns whether some name that the kernel has cached in the directory may not have timed out yet.
-  bool TrustsNames(InodeId directory) const { return TimeLeft(directory) > Duration(); }
+  // The kernel checks a directory's permissions before it uses a name there. So while it has no attributes of the
+  // directory, and gets none, it uses no cached name. The directory is then *guarded*, and its lease may go.
+  //
+  // Guards the directory until its cached names are expired. Call it if some are not covered by a lease.
+  void GuardNames(InodeId directory);
+  bool IsGuarded(InodeId directory) const { return guarded_.contains(directory.value); }
+  Task<void> AwaitUnguarded(InodeId directory);
+  Task<void> Join() { return tasks_.Join(); }  // call after the FUSE connection is cut
   // Lets the kernel cache no more names of the directory for a while, as after another mount has changed it.
   void StopCaching(InodeId directory) { cached_.Share(directory, std::chrono::steady_clock::now()); }
 
-  Task<void> BeforeRecall(InodeId inode) override;
+  bool Knows(InodeId inode) const override;
+  std::vector<InodeId> KnownFiles() const override;
+  void Orphaned(InodeId file) override;
   Task<void> Drop(InodeId inode, bool directory) override;
   Task<void> DropPart(InodeId inode, const std::string& name) override;
   bool MayKeepBelow(InodeId file, uint64_t end) const override;
@@ -124,8 +130,6 @@ class KernelCaches : public client::Caches {
   void GivesPermissions(const client::Attr& attr, uint32_t thread);
   Notifier& notifier() { return notifier_; }
 
-  // Returns when the names that the kernel has cached in the directory until now have timed out.
-  Task<void> OutwaitNames(InodeId directory);
   // Runs `work` on another thread, and waits for it. Use it for calls that may block until this mount answers a
   // request.
   Task<void> OnThread(std::function<void()> work) { return notifier_.Await(notifier_.Run(std::move(work))); }
@@ -145,6 +149,20 @@ class KernelCaches : public client::Caches {
   // that lock for less time, unless it is itself waiting for another mount.
   static constexpr Duration kNamesLocked = 50ms;
 
+  // An expiry that is blocked for this long, while a change of the directory is unanswered, probably waits for that
+  // change, and the change for another mount's expiry.
+  static constexpr Duration kChangeTakes = 10ms;
+
+  // An expiry of names that runs in the background.
+  struct Expiry {
+    InodeId directory;
+    bool done = false, guards = false;
+  };
+  std::shared_ptr<Expiry> BeginExpiry(InodeId directory, std::string name);
+  Task<void> RunExpiry(std::shared_ptr<Expiry> expiry, std::string name);
+  void Guard(Expiry& expiry);
+  // Returns once the kernel will no longer use `name` without asking, or if that is empty, any name of the directory.
+  Task<void> StopUsingNames(InodeId directory, std::string name);
   Task<void> ExpireNames(InodeId directory);
   Task<bool> Expire(InodeId directory, std::vector<std::string> names);
   Duration TimeLeft(InodeId directory) const;
@@ -165,11 +183,14 @@ class KernelCaches : public client::Caches {
   uint32_t asker_ = 0, copier_ = 0;  // the threads that sent the last request and the last copy_file_range
   SteadyTime copied_at_{};
   CachedNames cached_;
-  std::unordered_set<InodeId> expiring_;  // directories whose names are being expired
+  std::unordered_set<InodeId> expiring_;     // directories whose names are being expired
+  std::unordered_multiset<InodeId> guards_;  // a directory for each expiry that guards it
+  SavedSet guarded_;
   AnsweredThreads answered_;
   DirectoryMoves moves_;
   Notifications doubts_;
   bool doubted_links_ = false;
+  TaskGroup tasks_;
   Notifier notifier_;  // the last member, so that its threads end before the others are destroyed
 };
 

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <ctime>
+#include <ranges>
 
 #include "client/cache/pending_invalidations.h"
 #include "common/base/log.h"
@@ -50,6 +51,7 @@ InodeId LookUpMissing(const std::string& directory, const std::string& name) {
 void KernelCaches::InheritNames() {
   const SteadyTime now = std::chrono::steady_clock::now();
   cached_.Inherit(now + (kernel_.expires_names ? kWithExpiry : kWithoutExpiry).again);
+  for (const uint64_t directory : std::ranges::to<std::vector>(guarded_.numbers())) GuardNames(InodeId(directory));
 }
 
 // Tests whether the kernel can expire a negative dentry, and sets expiry_works_. Linux 6.19 to 7.1 advertise expiry,
@@ -114,6 +116,47 @@ void KernelCaches::ReportOutdatedNames() {
   }
 }
 
+Task<void> KernelCaches::StopUsingNames(InodeId directory, std::string name) {
+  const std::shared_ptr<Expiry> expiry = BeginExpiry(directory, std::move(name));
+  for (SteadyTime due = std::chrono::steady_clock::now() + kChangeTakes; !expiry->done;) {
+    const SteadyTime now = std::chrono::steady_clock::now();
+    if (now >= due && expiry_works_ && fs_.names().IsChanging(directory)) co_return Guard(*expiry);
+    if (now >= due) due = now + kChangeTakes;
+    co_await WaitFor(due - now);
+  }
+}
+
+void KernelCaches::GuardNames(InodeId directory) { Guard(*BeginExpiry(directory, {})); }
+
+std::shared_ptr<KernelCaches::Expiry> KernelCaches::BeginExpiry(InodeId directory, std::string name) {
+  const auto expiry = std::make_shared<Expiry>(directory);
+  tasks_.Spawn(RunExpiry(expiry, std::move(name)));
+  return expiry;
+}
+
+Task<void> KernelCaches::RunExpiry(std::shared_ptr<Expiry> expiry, std::string name) {
+  const InodeId directory = expiry->directory;
+  if (name.empty()) co_await ExpireNames(directory);
+  else co_await ExpireName(directory, std::move(name));
+  expiry->done = true;
+  if (expiry->guards) guards_.erase(guards_.find(directory));
+  if (!guards_.contains(directory)) guarded_.erase(directory.value);
+  notifier_.changed().WakeAll();
+}
+
+void KernelCaches::Guard(Expiry& expiry) {
+  if (expiry.done) return;
+  expiry.guards = true;
+  guards_.insert(expiry.directory);
+  guarded_.insert(expiry.directory.value);
+  DropAttributes(expiry.directory);
+  if (HasBarriers()) fs_.rename_sources().Unexpired(expiry.directory, cached_.NamesIn(expiry.directory));
+}
+
+Task<void> KernelCaches::AwaitUnguarded(InodeId directory) {
+  while (IsGuarded(directory)) co_await notifier_.changed().Wait();
+}
+
 Task<void> KernelCaches::ExpireNames(InodeId directory) {
   ReportOutdatedNames();
   while (!expiring_.insert(directory).second) co_await notifier_.changed().Wait();
@@ -139,7 +182,7 @@ Task<void> KernelCaches::ExpireNames(InodeId directory) {
 // Expires one cached name. If the kernel can't do that quickly and reliably, expires all names of the directory
 // instead.
 Task<void> KernelCaches::ExpireName(InodeId directory, std::string name) {
-  if (expiry_works_ && !IsExpiring(directory)) {
+  if (expiry_works_ && !expiring_.contains(directory)) {
     co_await answered_.Await(directory);
     std::vector<std::string> names(1, name);
     const Notifications calls = {notifier_.ExpireNames(fs_.NodesOf(directory), std::move(names))};
@@ -171,12 +214,5 @@ Task<bool> KernelCaches::Expire(InodeId directory, std::vector<std::string> name
 }
 
 Duration KernelCaches::TimeLeft(InodeId directory) const { return LeftInTicks(cached_.Until(directory)); }
-
-Task<void> KernelCaches::OutwaitNames(InodeId directory) {
-  co_await answered_.Await(directory);
-  // Wait only for the names that are cached now. Those that the kernel caches later are up to date.
-  const SteadyTime until = cached_.Until(directory);
-  while (LeftInTicks(until) > Duration()) co_await fs_.loop().Sleep(1ms + LeftInTicks(until));
-}
 
 }  // namespace shoal::fuse

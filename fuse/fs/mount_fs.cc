@@ -218,8 +218,7 @@ void MountFs::ReleaseAll() {
     if (!dir->released) RemoveDir(dir);
   }
   follower_.Stop();
-  pins_.Stop();
-  raced_.Stop();
+  names_.Stop();
   rename_sources_.Stop();
   working_dirs_.Stop();
 }
@@ -227,10 +226,10 @@ void MountFs::ReleaseAll() {
 Task<void> MountFs::Drain() {
   interrupt_timer_.reset();
   while (ops_ > 0) co_await idle_.Wait();
-  raced_.Stop();
   rename_sources_.Stop();
   co_await follower_.Join();
-  co_await pins_.Join();
+  co_await names_.Join();
+  co_await caches_.Join();
   co_await working_dirs_.Join();
   co_await sync_hook_.Join();
 }

@@ -27,12 +27,11 @@
 #include "fuse/fs/former_holders.h"
 #include "fuse/fs/kernel_caches.h"
 #include "fuse/fs/kernel_files.h"
+#include "fuse/fs/kernel_names.h"
 #include "fuse/fs/kernel_pages.h"
 #include "fuse/fs/kernel_sizes.h"
 #include "fuse/fs/locked_mappings.h"
 #include "fuse/fs/mount_tops.h"
-#include "fuse/fs/pinned_files.h"
-#include "fuse/fs/raced_names.h"
 #include "fuse/fs/rename_sources.h"
 #include "fuse/fs/size_follower.h"
 #include "fuse/fs/working_dirs.h"
@@ -170,8 +169,7 @@ class MountFs {
   FormerHolders& former_holders() { return former_holders_; }
   Companions& companions() { return companions_; }
   DatabaseGuard& databases() { return databases_; }
-  PinnedFiles& pins() { return pins_; }
-  RacedNames& raced() { return raced_; }
+  KernelNames& names() { return names_; }
   RenameSources& rename_sources() { return rename_sources_; }
   Removed& removed() { return removed_; }
   WorkingDirs& working_dirs() { return working_dirs_; }
@@ -208,11 +206,8 @@ class MountFs {
   uint64_t GenerationOf(InodeId inode) const;
   // Returns whether the inode is outside snapshots: neither a `.snapshots` directory nor below one.
   bool IsLive(InodeId inode) const { return engine_.OriginOf(inode).snapshot == 0; }
-  // Returns whether a bind mount or an O_PATH descriptor of this inode may need the mount to keep it usable after its
-  // last name is removed (PinnedFiles).
-  bool MayBePinned(const client::Attr& attr) const {
-    return (S_ISREG(attr.mode) || S_ISLNK(attr.mode)) && IsLive(attr.inode);
-  }
+  // Returns whether the metaserver keeps the inode, even without a name, for as long as the kernel knows it.
+  bool IsKeptIfRemoved(const client::Attr& attr) const { return !S_ISDIR(attr.mode) && IsLive(attr.inode); }
   // Returns whether the inode is a regular file that is not in a snapshot.
   bool IsChangeable(const client::Attr& attr) const { return S_ISREG(attr.mode) && IsLive(attr.inode); }
 
@@ -225,9 +220,6 @@ class MountFs {
   Status Inherit(client::Inheritance& inheritance);
 
   FileHandle* AddFile(uint64_t number, client::HandlePtr handle, int flags);
-  // Opens a file for the mount itself, so that it stays readable after its last name is removed. Uses the first of
-  // `creds` that has access. Errors: those of Engine::Open.
-  Task<Result<FileHandle*>> KeepOpen(uint64_t number, InodeId inode, std::vector<client::Cred> creds);
   DirHandle* AddDir(uint64_t number, uint64_t node, client::HandlePtr handle);
   // These return the handle with this number, or null if there is none, as for a repeated RELEASE that an earlier
   // worker process had begun.
@@ -321,8 +313,7 @@ class MountFs {
   FormerHolders former_holders_{*this};
   Companions companions_{engine_};
   DatabaseGuard databases_{*this, loop_, engine_};
-  PinnedFiles pins_{*this};
-  RacedNames raced_{*this};
+  KernelNames names_{*this};
   RenameSources rename_sources_{*this};
   Removed removed_;
   WorkingDirs working_dirs_;

@@ -22,7 +22,6 @@ constexpr Duration kWriteAhead = 20s, kFinishRequests = 4s, kFreeze = 4s;
 constexpr Duration kReachCluster = 5s;
 constexpr Duration kLookAtRequests = 2ms;
 // For this first part of kFinishRequests, the worker still serves system calls that the kernel retries after ESTALE.
-constexpr Duration kFinishRetries = 1s;
 
 Task<Status> ReachCluster(EventLoop& loop, client::ClientOptions options) {
   Metrics metrics;
@@ -102,6 +101,7 @@ Task<void> Handover::AnswerCheck(EventLoop& loop, HandoverFds fds) {
 }
 
 Task<Status> Handover::SucceedEngine(MountFs& fs) {
+  fs.nodes().Inherit();  // first, since the engine reports the kernel's files when it resumes the session
   CO_TRY_ASSIGN(inheritance_, co_await fs.engine().Succeed());
   fs.SetRoot(facts_.shared ? fs.engine().key_root() : fs.engine().root(), facts_.has_top);
   fs.SetDevice(facts_.device);
@@ -142,17 +142,14 @@ Task<Status> Handover::Freeze(MountFs& fs, FuseSession& session, const std::func
   CO_TRY(co_await fs.engine().WriteOut(kWriteAhead));
   session.Pause(true);
   const SteadyTime end = std::chrono::steady_clock::now() + kFinishRequests;
-  // The kernel retries a system call only once after ESTALE, so this worker finishes the retries that it has caused.
-  const SteadyTime retries_end = std::chrono::steady_clock::now() + kFinishRetries;
-  const auto has_retries = [&] { return std::chrono::steady_clock::now() < retries_end && fs.raced().HasRetries(); };
-  while (!fs.IsQuiet() || fs.sync_hook().IsSyncing() || has_retries()) {
+  while (!fs.IsQuiet() || fs.sync_hook().IsSyncing()) {
     if (std::chrono::steady_clock::now() > end)
       co_return Fail(ErrorCode::kTimeout, "the mount has requests that wait for the cluster");
     fs.lock_waits().Suspend();
     const bool waited = fs.caches().WaitsForKernel();
     co_await fs.loop().Sleep(kLookAtRequests);
     // A page cache invalidation can block on FUSE requests that this paused session has not read, so serve those.
-    if ((waited && fs.caches().WaitsForKernel() && !fs.IsQuiet()) || has_retries()) session.Serve();
+    if (waited && fs.caches().WaitsForKernel() && !fs.IsQuiet()) session.Serve();
   }
   if (is_ending()) co_return Fail(ErrorCode::kUnavailable, "the mount is ending");
   if (!ledger_->complete()) co_return Fail(ErrorCode::kNotSupported, "the mount's saved state is incomplete");

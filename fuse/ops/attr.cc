@@ -28,6 +28,7 @@ Task<std::optional<client::Attr>> PermissionsForWalk(MountFs& fs, InodeId direct
 Op Getattr(MountFs& fs, Call call, InodeId inode, KernelFiles::Use use) {
   call.Arm();
   if (fs.caches().HasDoubts()) co_await fs.caches().SettleDoubts();
+  if (fs.caches().IsGuarded(inode)) co_await fs.caches().AwaitUnguarded(inode);
   std::optional<client::Attr> walked;
   if (fs.engine().FindPathLease(inode)) walked = co_await PermissionsForWalk(fs, inode, call.thread());
   Result<client::Attr> attr;

@@ -133,6 +133,7 @@ std::vector<uint64_t> PackPage(MountFs& fs, const DirHandle& dir, size_t first, 
       if (!all.ino) continue;
       told.push_back(all.ino);
       fs.files().Told(entry.attr, 0, false);
+      fs.names().Told({dir.node, entry.name}, &entry.attr);
       fs.files().FoundIn(entry.inode, dir.inode);
       fs.databases().Named(dir.inode, entry.name, entry.inode);
     } else if (!packer.Add(entry.name.c_str(), fs.ShownNumber(entry.inode), entry.type, entry.cookie)) {
@@ -167,7 +168,7 @@ Op Readdir(MountFs& fs, Call call, DirHandle* dir, size_t size, uint64_t cookie,
   if (PackDots(fs, *dir, cookie, plus, packer)) told = PackPage(fs, *dir, *first, plus, call.thread(), packer);
   for (uint64_t node : told) fs.nodes().Told(node);
   if (call.Bytes(fs.scratch(), packer.used())) co_return;
-  for (uint64_t node : told) fs.nodes().Forget(node, 1);
+  for (uint64_t node : told) fs.names().Forget(node, 1);
 }
 
 Op Fsyncdir(MountFs& fs, Call call, InodeId inode) {

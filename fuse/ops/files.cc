@@ -51,9 +51,11 @@ Task<bool> Admit(MountFs& fs, Call& call, FileHandle* file) {
   co_return false;
 }
 
-Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mode, fuse_file_info info) {
+Op Create(MountFs& fs, Call call, uint64_t node, std::string name, uint32_t mode, fuse_file_info info) {
   call.Arm();
+  const InodeId parent = fs.InodeOf(node);
   const NameLease lease(fs, parent);
+  const KernelNames::Changing changing(fs.names(), parent);
   auto opened = co_await fs.engine().Create(call.cred(), parent, name, mode & 07777, info.flags, call.umask());
   fs.freshness().Changed(parent);
   // If another mount has just created a symbolic link or a non-regular file under this name, answer ESTALE, here and
@@ -82,11 +84,11 @@ Op Create(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mod
   if (!call.Create(opened->attr, named ? lease.MayBeCached(name, opened->attr.inode, call.thread()) : Duration(),
                    &info))
     fs.RemoveFile(file);
+  else if (named) fs.names().Told({node, std::move(name)}, &opened->attr);
 }
 
 Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_suid_sgid) {
   call.Arm();
-  fs.raced().EndRetry(call.thread());
   if (info.flags & O_TRUNC) {
     const Status apart = co_await CheckNoSelfCopy(fs, inode, call.process());
     if (!apart) co_return void(call.Fail(apart.error()));
@@ -272,7 +274,7 @@ void CreateHandler(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t m
   if (fs.wire().tmpfile) how.flags |= O_TMPFILE;
   else if ((how.flags & O_EXCL) && FailIfResent(req, parent, name)) return;
   how.fh = fs.wire().unique;
-  Create(fs, Call(fs, req), fs.InodeOf(parent), name, mode, how);
+  Create(fs, Call(fs, req), parent, name, mode, how);
 }
 
 void OpenHandler(fuse_req_t req, fuse_ino_t node, fuse_file_info* info) {

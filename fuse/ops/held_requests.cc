@@ -42,9 +42,7 @@ void HeldRequests::Admit() {
   if (const OwnWalk& walk = fs_.working_dirs().walk(); walk.IsWalker(sender.thread)) {
     wire.caller = std::make_shared<const client::Cred>(walk.user());
   } else {
-    const SteadyTime now = std::chrono::steady_clock::now();
-    if (need == Need::kRights) fs_.pins().suspects().Asked(sender.thread, now);
-    wire.caller = is_behind ? nullptr : fs_.creds().Find(sender, need, now);
+    wire.caller = is_behind ? nullptr : fs_.creds().Find(sender, need, std::chrono::steady_clock::now());
   }
   if (wire.caller && !fs_.former_holders().MustAsk(wire)) return handle_(0);
   RawRequest request = static_cast<const RawRequest&>(wire);

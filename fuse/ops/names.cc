@@ -63,16 +63,20 @@ Op Lookup(MountFs& fs, Call call, uint64_t node, std::string name) {
   OwnWalk& walk = fs.working_dirs().walk();
   const bool is_own = walk.IsWalker(call.thread());
   if (is_own) attr = co_await walk.Lookup(parent, name);
-  else attr = co_await fs.raced().Lookup(call.cred(), parent, name, call.thread(), unique);
+  else attr = co_await fs.engine().Lookup(call.cred(), parent, name);
+  const client::Lookups::Found found(fs.engine().lookups(), attr ? attr->inode : InodeId());
+  if (fs.names().IsDropping(node, name)) co_await fs.names().AwaitDrop();
   if (!is_own && co_await AnswerIfMoved(fs, call, parent, name, attr, unique)) co_return;
   if (!attr && attr.error().code == ErrorCode::kAccessDenied)
     attr = co_await LookUpInUse(fs, call.cred_ptr(), parent, name);
   if (attr && S_ISDIR(attr->mode) && name != "..") co_await fs.caches().Place(attr->inode, node, name, call.thread());
   if (attr) co_await fs.files().Prepare(&*attr, call.thread(), KernelFiles::Use::kLookup);
   if (attr) fs.databases().Named(parent, name, attr->inode);
-  if (attr) call.Entry(*attr, lease.MayBeCached(name, attr->inode, call.thread()));
-  else if (attr.error().code == ErrorCode::kNotFound) call.NoEntry(lease.MayBeCached(name, {}, call.thread()));
+  bool told = false;
+  if (attr) told = call.Entry(*attr, lease.MayBeCached(name, attr->inode, call.thread()));
+  else if (attr.error().code == ErrorCode::kNotFound) told = call.NoEntry(lease.MayBeCached(name, {}, call.thread()));
   else call.Fail(attr.error());
+  if (told) fs.names().Told({node, std::move(name)}, attr ? &*attr : nullptr);
   if (attr) fs.files().FoundIn(attr->inode, parent);
   if (attr && S_ISDIR(attr->mode) && fs.IsLive(parent) && !lease.Holds()) fs.working_dirs().CheckLater();
 }
@@ -82,78 +86,49 @@ void AnswerProbe(MountFs& fs, Call call, const std::string& name) {
   else call.Error(ENOENT);
 }
 
-void AnswerMade(MountFs& fs, Call& call, InodeId parent, const std::string& name, const NameLease& lease,
-                const Result<client::Attr>& attr) {
-  fs.freshness().Changed(parent);
-  if (!attr) return void(call.Fail(attr.error()));
-  fs.freshness().Changed(attr->inode);
-  call.Entry(*attr, lease.MayBeCached(name, attr->inode, call.thread()));
-}
-
-Op Mkdir(MountFs& fs, Call call, uint64_t node, std::string name, uint32_t mode) {
+// Answers the request that `make` executes, which adds `name` to the directory `node`.
+template <typename Make>
+Op AddName(MountFs& fs, Call call, uint64_t node, std::string name, Make make, bool is_link = false) {
   call.Arm();
   const InodeId parent = fs.InodeOf(node);
   const NameLease lease(fs, parent);
-  auto attr = co_await fs.engine().Mkdir(call.cred(), parent, name, mode & 07777, call.umask());
-  if (attr) fs.caches().moves().Placed(fs.NodeOf(attr->inode), node, name);
-  if (attr) co_await fs.SyncNames(call.cred(), parent);
-  AnswerMade(fs, call, parent, name, lease, attr);
-}
-
-Op Mknod(MountFs& fs, Call call, InodeId parent, std::string name, uint32_t mode, uint64_t rdev) {
-  call.Arm();
-  const NameLease lease(fs, parent);
-  auto attr = co_await fs.engine().Mknod(call.cred(), parent, name, mode, rdev, call.umask());
-  if (attr) co_await fs.SyncNames(call.cred(), parent);
-  AnswerMade(fs, call, parent, name, lease, attr);
-}
-
-Op Symlink(MountFs& fs, Call call, InodeId parent, std::string name, std::string target) {
-  call.Arm();
-  const NameLease lease(fs, parent);
-  auto attr = co_await fs.engine().Symlink(call.cred(), parent, name, target);
-  if (attr) co_await fs.SyncNames(call.cred(), parent);
-  AnswerMade(fs, call, parent, name, lease, attr);
-}
-
-Op Link(MountFs& fs, Call call, InodeId inode, InodeId new_parent, std::string new_name) {
-  call.Arm();
-  const NameLease lease(fs, new_parent);
-  auto attr = co_await fs.engine().Link(call.cred(), inode, new_parent, new_name);
-  if (attr) co_await fs.SyncNames(call.cred(), new_parent);
-  if (attr) co_await fs.files().Prepare(&*attr, call.thread(), KernelFiles::Use::kForced);
-  AnswerMade(fs, call, new_parent, new_name, lease, attr);
+  const KernelNames::Changing changing(fs.names(), parent);
+  Result<client::Attr> attr = co_await make(call, parent, name);
+  fs.freshness().Changed(parent);
+  if (!attr) co_return void(call.Fail(attr.error()));
+  const client::Lookups::Found found(fs.engine().lookups(), attr->inode);
+  if (S_ISDIR(attr->mode)) fs.caches().moves().Placed(fs.NodeOf(attr->inode), node, name);
+  co_await fs.SyncNames(call.cred(), parent);
+  if (is_link) co_await fs.files().Prepare(&*attr, call.thread(), KernelFiles::Use::kForced);
+  fs.freshness().Changed(attr->inode);
+  if (call.Entry(*attr, lease.MayBeCached(name, attr->inode, call.thread())))
+    fs.names().Told({node, std::move(name)}, &*attr);
 }
 
 Op Readlink(MountFs& fs, Call call, InodeId inode) {
   call.Arm();
   auto target = co_await fs.engine().Readlink(call.cred(), inode);
-  const bool gone = !target && target.error().code == ErrorCode::kStale;
-  const std::string* kept = gone ? fs.raced().TargetOf(inode) : nullptr;
-  if (gone && !kept) kept = fs.pins().TargetOf(inode);
   if (target) call.Text(target->c_str());
-  else if (kept) call.Text(kept->c_str());
   else call.Fail(target.error());
 }
 
-void AnswerRemoved(MountFs& fs, Call& call, InodeId parent, const std::string& name, const Result<client::Attr>& attr) {
+void AnswerRemoved(MountFs& fs, Call& call, NodeName name, const Result<client::Attr>& attr) {
+  const InodeId parent = fs.InodeOf(name.directory);
   fs.freshness().Changed(parent);
   if (!attr) return void(call.Fail(attr.error()));
   if (call.waiting()) fs.rename_sources().Locked(parent);
-  fs.caches().Removed(parent, name, call.thread());
-  fs.freshness().Changed(attr->inode);
-  fs.removed().Lost(*attr);
-  fs.caches().moves().Died(fs.NodeOf(attr->inode));
+  fs.names().Changed({.from = std::move(name), .displaced = *attr, .thread = call.thread()}, call.waiting());
   call.Ok();
 }
 
-Op Unlink(MountFs& fs, Call call, InodeId parent, std::string name) {
+Op Unlink(MountFs& fs, Call call, uint64_t node, std::string name) {
   call.Arm();
+  const InodeId parent = fs.InodeOf(node);
+  const KernelNames::Changing changing(fs.names(), parent);
   if (const Status allowed = co_await fs.databases().BeforeUnlink(call.cred(), parent, name, call.thread()); !allowed) {
     call.Fail(allowed.error());
     co_return;
   }
-  co_await fs.pins().Refresh();
   client::Cred cred = call.cred();
   const Result<bool> locked = fs.companions().GuardsRemoval(parent, call.process());
   if (!locked) {
@@ -163,29 +138,16 @@ Op Unlink(MountFs& fs, Call call, InodeId parent, std::string name) {
   cred.under_lock = *locked;
   auto attr = co_await fs.engine().Unlink(cred, parent, name);
   if (attr) co_await fs.SyncNames(call.cred(), parent);
-  AnswerRemoved(fs, call, parent, name, attr);
+  AnswerRemoved(fs, call, {node, std::move(name)}, attr);
 }
 
-Op Rmdir(MountFs& fs, Call call, InodeId parent, std::string name) {
+Op Rmdir(MountFs& fs, Call call, uint64_t node, std::string name) {
   call.Arm();
+  const InodeId parent = fs.InodeOf(node);
+  const KernelNames::Changing changing(fs.names(), parent);
   auto attr = co_await fs.engine().Rmdir(call.cred(), parent, name);
   if (attr) co_await fs.SyncNames(call.cred(), parent);
-  AnswerRemoved(fs, call, parent, name, attr);
-}
-
-// Gets the lease on `parent` and checks that `name` there is `inode`. Returns false if that fails three times. After a
-// rename, the kernel moves a cached name to its new directory, and without that directory's lease, another client could
-// change the name unnoticed.
-Task<bool> Confirm(MountFs& fs, CredPtr cred, InodeId parent, std::string name, InodeId inode) {
-  constexpr int kTries = 3;
-  for (int i = 0; i < kTries; ++i) {
-    if (!fs.caches().TrustsNames(parent)) break;  // waiting for timeouts then costs nothing
-    co_await fs.engine().LeaseNames(*cred, parent);
-    const NameLease lease(fs, parent);
-    Result<client::Attr> now = co_await fs.engine().Lookup(*cred, parent, name);
-    if (now && now->inode == inode && lease.Holds()) co_return true;
-  }
-  co_return false;
+  AnswerRemoved(fs, call, {node, std::move(name)}, attr);
 }
 
 // Renames, but refuses to replace a file if the calling process has lost its locks in the target directory. It would
@@ -209,8 +171,8 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
   for (const uint64_t locked : {node, new_node}) {
     if (call.waiting()) fs.rename_sources().Locked(fs.InodeOf(locked));
   }
-  if (!(flags & (RENAME_NOREPLACE | RENAME_EXCHANGE))) co_await fs.pins().Refresh();
   const InodeId parent = fs.InodeOf(node), new_parent = fs.InodeOf(new_node);
+  const KernelNames::Changing leaving(fs.names(), parent), entering(fs.names(), new_parent);
   if (!(flags & RENAME_NOREPLACE)) co_await fs.mappings().BeforeRename(call.cred(), parent, name);
   if (flags & RENAME_EXCHANGE) co_await fs.mappings().BeforeRename(call.cred(), new_parent, new_name);
   const NameLease from(fs, parent), to(fs, new_parent);
@@ -224,40 +186,22 @@ Op Rename(MountFs& fs, Call call, uint64_t node, std::string name, uint64_t new_
     call.Fail(renamed.error());
     co_return;
   }
-  fs.freshness().Changed(renamed->inode);
-  fs.files().FoundIn(renamed->inode, new_parent);
-  fs.caches().moves().Renamed(fs.NodeOf(renamed->inode), new_node, new_name);
-  if (renamed->replaced.inode) fs.freshness().Changed(renamed->replaced.inode);
-  if (flags & RENAME_EXCHANGE) fs.caches().moves().Renamed(fs.NodeOf(renamed->replaced.inode), node, name);
-  else fs.caches().moves().Died(fs.NodeOf(renamed->replaced.inode));
-  fs.removed().Lost(renamed->replaced);
   const bool exchange = (flags & RENAME_EXCHANGE) != 0;
-  const bool cached = fs.caches().Moved(parent, name, new_parent, new_name, exchange, call.thread());
-  // More renames may follow, and each cached name that they bring along would make this mount or another one wait.
+  const bool cached = fs.names().Changed({.from = {node, name},
+                                          .moved = renamed->inode,
+                                          .to = NodeName{new_node, new_name},
+                                          .displaced = renamed->replaced,
+                                          .exchange = exchange,
+                                          .thread = call.thread()},
+                                         call.waiting());
+  // The kernel moves a cached name along, and no recall would expire it in a directory without a lease. More such
+  // renames may follow.
   if (!to.Holds()) fs.caches().StopCaching(parent);
-  bool sure = true;
-  if (cached && !to.Holds() && !fs.caches().IsExpiring(new_parent))
-    sure = co_await Confirm(fs, call.cred_ptr(), new_parent, new_name, renamed->inode);
-  if (cached && exchange && !from.Holds() && !fs.caches().IsExpiring(parent) && sure)
-    sure = co_await Confirm(fs, call.cred_ptr(), parent, name, renamed->replaced.inode);
-  if (!sure) co_await fs.caches().OutwaitNames(new_parent);
+  if (cached && !to.Holds()) fs.caches().GuardNames(new_parent);
+  if (cached && exchange && !from.Holds()) fs.caches().GuardNames(parent);
   co_await fs.SyncNames(call.cred(), parent);
   if (new_parent != parent) co_await fs.SyncNames(call.cred(), new_parent);
   call.Ok();
-}
-
-void ForgetOne(MountFs& fs, uint64_t node, uint64_t count) {
-  if (RenameSources::IsPlaceholder(node)) return fs.rename_sources().Forgotten(node);
-  const InodeId inode = fs.InodeOf(node);
-  if (!fs.nodes().Forget(node, count)) return fs.caches().moves().Declined(node);
-  fs.caches().Forgotten(node);
-  if (fs.nodes().Knows(inode)) return;
-  fs.caches().Forgotten(inode);
-  fs.removed().Forgotten(inode);
-  fs.pins().Release(inode);
-  fs.databases().Forgotten(inode);
-  fs.files().Forgotten(inode);
-  fs.engine().Forgotten(inode);
 }
 
 }  // namespace
@@ -272,32 +216,39 @@ void LookupHandler(fuse_req_t req, fuse_ino_t parent, const char* name) {
 
 void ForgetHandler(fuse_req_t req, fuse_ino_t node, uint64_t count) {
   MountFs& fs = FsOf(req);
-  ForgetOne(fs, node, count);
+  fs.names().Forget(node, count);
   fuse_reply_none(req);
 }
 
 void ForgetMultiHandler(fuse_req_t req, size_t count, fuse_forget_data* forgets) {
   MountFs& fs = FsOf(req);
-  for (size_t i = 0; i < count; ++i) ForgetOne(fs, forgets[i].ino, forgets[i].nlookup);
+  for (size_t i = 0; i < count; ++i) fs.names().Forget(forgets[i].ino, forgets[i].nlookup);
   fuse_reply_none(req);
 }
 
 void MkdirHandler(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode) {
   MountFs& fs = FsOf(req);
   if (FailIfResent(req, parent, name)) return;
-  Mkdir(fs, Call(fs, req), parent, name, mode);
+  AddName(fs, Call(fs, req), parent, name, [&fs, mode](Call& call, InodeId directory, const std::string& added) {
+    return fs.engine().Mkdir(call.cred(), directory, added, mode & 07777, call.umask());
+  });
 }
 
 void MknodHandler(fuse_req_t req, fuse_ino_t parent, const char* name, mode_t mode, dev_t rdev) {
   MountFs& fs = FsOf(req);
   if (FailIfResent(req, parent, name)) return;
-  Mknod(fs, Call(fs, req), fs.InodeOf(parent), name, mode, rdev);
+  AddName(fs, Call(fs, req), parent, name, [&fs, mode, rdev](Call& call, InodeId directory, const std::string& added) {
+    return fs.engine().Mknod(call.cred(), directory, added, mode, rdev, call.umask());
+  });
 }
 
 void SymlinkHandler(fuse_req_t req, const char* target, fuse_ino_t parent, const char* name) {
   MountFs& fs = FsOf(req);
   if (FailIfResent(req, parent, name)) return;
-  Symlink(fs, Call(fs, req), fs.InodeOf(parent), name, target);
+  auto make = [&fs, text = std::string(target)](Call& call, InodeId directory, const std::string& added) {
+    return fs.engine().Symlink(call.cred(), directory, added, text);
+  };
+  AddName(fs, Call(fs, req), parent, name, std::move(make));
 }
 
 void ReadlinkHandler(fuse_req_t req, fuse_ino_t node) {
@@ -308,19 +259,22 @@ void ReadlinkHandler(fuse_req_t req, fuse_ino_t node) {
 void LinkHandler(fuse_req_t req, fuse_ino_t node, fuse_ino_t new_parent, const char* new_name) {
   MountFs& fs = FsOf(req);
   if (FailIfResent(req, new_parent, new_name)) return;
-  Link(fs, Call(fs, req), fs.InodeOf(node), fs.InodeOf(new_parent), new_name);
+  const auto make = [&fs, file = fs.InodeOf(node)](Call& call, InodeId directory, const std::string& added) {
+    return fs.engine().Link(call.cred(), file, directory, added);
+  };
+  AddName(fs, Call(fs, req), new_parent, new_name, make, true);
 }
 
 void UnlinkHandler(fuse_req_t req, fuse_ino_t parent, const char* name) {
   MountFs& fs = FsOf(req);
   if (FailIfResent(req, parent, name)) return;
-  Unlink(fs, Call(fs, req), fs.InodeOf(parent), name);
+  Unlink(fs, Call(fs, req), parent, name);
 }
 
 void RmdirHandler(fuse_req_t req, fuse_ino_t parent, const char* name) {
   MountFs& fs = FsOf(req);
   if (FailIfResent(req, parent, name)) return;
-  Rmdir(fs, Call(fs, req), fs.InodeOf(parent), name);
+  Rmdir(fs, Call(fs, req), parent, name);
 }
 
 void RenameHandler(fuse_req_t req, fuse_ino_t parent, const char* name, fuse_ino_t new_parent, const char* new_name,

@@ -120,7 +120,6 @@ uint64_t SubjectOf(const fuse_in_header& in) {
 void FailPlaceholder(MountFs& fs, int fd, const fuse_in_header& in, uint64_t node) {
   fs.rename_sources().Used(node);
   fs.rename_sources().WentOn(in.pid);
-  fs.raced().WasStale(in.pid);
   WriteError(fs, fd, in, ESTALE);
 }
 

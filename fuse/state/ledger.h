@@ -4,6 +4,7 @@
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <ranges>
 #include <span>
 #include <string>
 #include <string_view>
@@ -36,6 +37,8 @@ enum class RecordKind : uint32_t {
   kDatabase = 14,   // an open file handle's part in an LMDB or Berkeley DB database (see DatabaseGuard)
   kRegion = 15,     // a file that has the name of a Berkeley DB region (see DatabaseGuard)
   kSource = 16,     // a name that a rename may have looked up as its source (see RenameSources)
+  kFileName = 17,   // a name under which the kernel may hold a file (see FileNames)
+  kGuarded = 18,    // a directory whose names are still to be expired, although its lease is gone (see KernelCaches)
 };
 
 // The settings of a mount that a new worker process needs to take it over. All except `key` are fixed at mount time.
@@ -128,7 +131,7 @@ class Ledger {
     Segment* newest = nullptr;
     std::vector<Record::Slot*> free;
   };
-  static constexpr size_t kKinds = 17, kClasses = 15;
+  static constexpr size_t kKinds = 19, kClasses = 15;
 
   Record PutBytes(RecordKind kind, std::string_view body, std::string_view text, size_t room);
   Record::Slot* Allocate(uint32_t shift);
@@ -154,6 +157,7 @@ class SavedSet {
     if (const auto [at, is_new] = records_.try_emplace(number); is_new) at->second = ledger_.Put(kind_, number);
   }
   void erase(uint64_t number) { records_.erase(number); }
+  auto numbers() const { return std::views::keys(records_); }
   bool contains(uint64_t number) const { return !records_.empty() && records_.contains(number); }
 
  private:

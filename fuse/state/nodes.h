@@ -21,8 +21,7 @@ namespace shoal::fuse {
 class Nodes {
  public:
   explicit Nodes(Ledger& ledger) : ledger_(ledger) {}
-  // `crashed`: the worker before may have counted an answer that it never gave, or missed a FORGET.
-  void Inherit(bool crashed) {
+  void Inherit() {
     for (Record& record : ledger_.Inherit(RecordKind::kNumbering)) {
       if (record.body<Numbering>().next < next_) continue;
       next_ = record.body<Numbering>().next;
@@ -31,7 +30,6 @@ class Nodes {
     }
     for (Record& record : ledger_.Inherit(RecordKind::kNode)) {
       Saved& saved = record.body<Saved>();
-      if (crashed) saved.inexact = 1;
       if (saved.number >= kNew) inodes_[saved.number] = InodeId(saved.inode);
       counts_[saved.number] = {saved.count, std::move(record)};
     }
@@ -40,6 +38,11 @@ class Nodes {
       if (IsTold(inode.value)) numbers.push_back(inode.value);
       std::ranges::sort(numbers);
     }
+  }
+
+  // Call if the worker before has crashed. It may have counted an answer that it never gave, or missed a FORGET.
+  void MarkInexact() {
+    for (auto& [number, count] : counts_) count.record.body<Saved>().inexact = 1;
   }
 
   // The newest.

@@ -11,7 +11,6 @@ Status GetAttr(const Namespace& ns, View& view, const pb::GetAttrRequest& reques
   if (request.if_no_writer()) {
     TRY(ns.leases.CheckUnused(view, view.session(), id, FileUse::kWriting, ErrorCode::kBusy));
   }
-  if (request.for_names()) ns.leases.EndContention(id);
   return TellAttr(ns, view, id, *inode, response.mutable_attr());
 }
 

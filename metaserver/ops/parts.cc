@@ -14,6 +14,7 @@
 #include "metaserver/namespace/xattrs.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/mode.h"
+#include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/chunk_hooks.h"
 
 namespace shoal::meta {
@@ -103,6 +104,7 @@ Status TellAttr(const Namespace& ns, View& view, InodeId id, const pb::InodeReco
   attr->set_path_lease(S_ISDIR(inode.mode()) && ns.leases.TellPath(view, view.session(), id));
   TRY_ASSIGN(LeaseMode mode, attr->path_lease() ? LeaseMode::kNone : ns.leases.Tell(view, view.session(), id, want));
   attr->set_lease(static_cast<uint32_t>(mode));
+  if (mode == LeaseMode::kNone && !S_ISDIR(inode.mode()) && !view.snapshot()) ns.sessions.AddKnown(view.session(), id);
   return {};
 }
 

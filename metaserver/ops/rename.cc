@@ -152,7 +152,9 @@ Status Replace(const Namespace& ns, View& view, const Move& move, bool whiteout,
   if (move.target_is_directory()) to->set_nlink(to->nlink() - 1);
   Reparent(view, move.source.inode, move.source_is_directory(), move.from, move.to);
   if (move.target) {
-    pb::InodeRecord left = LoseLink(view, move.target.inode, move.to, ns.sessions.MayBeOpen(move.target.inode));
+    const InodeId target = move.target.inode;
+    const bool held = move.target_is_directory() ? ns.sessions.MayBeOpen(target) : ns.leases.MayBeHeld(target);
+    pb::InodeRecord left = LoseLink(view, target, move.to, held);
     response->set_replaced_inode(move.target.inode.value);
     FillAttr(view, move.target.inode, left, response->mutable_replaced());
   }

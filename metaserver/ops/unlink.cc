@@ -9,7 +9,7 @@
 #include "metaserver/namespace/xattrs.h"
 #include "metaserver/ops/ops.h"
 #include "metaserver/ops/parts.h"
-#include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/leases.h"
 #include "metaserver/txn/chunk_hooks.h"
 
 namespace shoal::meta {
@@ -37,7 +37,7 @@ Status Unlink(const Namespace& ns, View& view, const pb::UnlinkRequest& request,
   TRY(KeepInTrash(view, parent, name, entry.inode, &request));
   RemoveDentry(view, parent, name);
   TouchParent(view, parent, -1);
-  pb::InodeRecord left = LoseLink(view, entry.inode, parent, ns.sessions.MayBeOpen(entry.inode));
+  pb::InodeRecord left = LoseLink(view, entry.inode, parent, ns.leases.MayBeHeld(entry.inode));
   if (left.nlink() == 1 && left.parent() != 0 && left.parent() != parent.value) {  // link and unlink make a move
     TRY_ASSIGN(const pb::InodeRecord* other, view.GetInode(InodeId(left.parent())));
     if (other) {

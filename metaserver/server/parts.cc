@@ -86,6 +86,8 @@ Parts::Parts(const Foundation& foundation, const MakeChunks& make_chunks)
       // The last argument says whether this metaserver has just taken over as the primary. If the last commit has no
       // term, standbys have only just been enabled, which counts as an ordinary restart instead.
       session_ops(list.Add<SessionOps>(context, ids, sessions, hand_in, leases, locks, mode, chunks,
-                                       primacy && database.last().term() != 0)) {}
+                                       primacy && database.last().term() != 0)) {
+  leases.UseChunks(chunks);
+}
 
 }  // namespace shoal::meta

@@ -19,6 +19,7 @@ Status DropOpenAndLease(const ClaimTables& tables, View& view, const pb::Caller&
   if (tables.leases.Held(session, id) != LeaseMode::kNone) {
     TRY(tables.leases.Change(view, SessionId(), id));
   }
+  view.OnApplied([sessions = &tables.sessions, session, id](TxnId) { sessions->Disown(session, id); });
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode) return {};  // keep the open: the client's asynchronous create may not have arrived yet
   view.OnApplied([sessions = &tables.sessions, session, id](TxnId) {
@@ -46,6 +47,7 @@ Task<void> DropForeignClaims(ClaimTables tables, SessionId id, pb::OpenSessionRe
   caller.set_root(session->rights->root());
   caller.set_mounted_root(session->rights->mounted_root());
   std::set<uint64_t> inodes(claims.open_inodes().begin(), claims.open_inodes().end());
+  inodes.insert(claims.known().begin(), claims.known().end());
   inodes.insert(claims.shared().begin(), claims.shared().end());
   inodes.insert(claims.exclusive().begin(), claims.exclusive().end());
   co_await tables.hand_in.WaitUntilOver();

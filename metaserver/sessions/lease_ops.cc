@@ -1,6 +1,9 @@
 // Handles ACQUIRE_LEASE, DELAY_RECALL, and LIST_LEASES, which serves diagnostic commands.
+#include <sys/stat.h>
+
 #include <algorithm>
 
+#include "common/base/limits.h"
 #include "common/proto/lease.pb.h"
 #include "metaserver/db/commit.h"
 #include "metaserver/namespace/attr.h"
@@ -9,6 +12,7 @@
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/call_info.h"
+#include "metaserver/txn/chunk_hooks.h"
 #include "metaserver/txn/driver.h"
 
 namespace shoal::meta {
@@ -52,6 +56,12 @@ Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest
     view.ActFor(&request.caller());
     TRY(FillAttrAndXattrs(view, request.caller(), id, *inode, response.mutable_attr()));
     response.mutable_attr()->set_lease(static_cast<uint32_t>(mode));
+    response.clear_extents();  // of an attempt before
+    const bool has_one_chunk = S_ISREG(inode->mode()) && inode->size() > 0 && inode->size() <= kChunkSize;
+    if (chunks_ && mode != LeaseMode::kNone && has_one_chunk && sessions_.IsOpen(session, id) &&
+        sessions_.CheckOpened(request.caller(), id, *inode)) {
+      TRY(chunks_->OfferExtent(view, request.caller(), id, response.mutable_extents()));
+    }
     for (int i = 0; i < std::min(request.alone_size(), kMaxAlone); ++i) {
       if (TakeAlone(session, InodeId(request.alone(i)))) response.add_alone(request.alone(i));
     }

@@ -63,10 +63,15 @@ void Leases::Interrupt() {
 // may affect.
 void Leases::Changed(const RecordChange& change) {
   const InodeId id(change.key.number(0));
-  if (!change.record) return table_.DropInode(id);
+  if (!change.record) {
+    table_.DropInode(id);
+    return sessions_.known().DropInode(id);
+  }
+  const auto& now = static_cast<const pb::InodeRecord&>(*change.record);
+  const bool had_name = !change.before || static_cast<const pb::InodeRecord&>(*change.before).nlink() > 0;
+  if (had_name && now.nlink() == 0) Orphaned(id, S_ISDIR(now.mode()) || now.trash().dormant());
   if (watched_.empty() || !change.before) return;
   const auto& before = static_cast<const pb::InodeRecord&>(*change.before);
-  const auto& now = static_cast<const pb::InodeRecord&>(*change.record);
   const bool stays = now.parent() == before.parent() && before.nlink() > 0 &&
                      std::ranges::equal(now.other_parents(), before.other_parents());
   if (stays || now.nlink() == 0) return;
@@ -99,6 +104,23 @@ std::vector<InodeId> Leases::WatchBuffered(SessionId session) {
 bool Leases::Takes(SessionId id) const {
   const Session* session = id ? sessions_.Find(id) : nullptr;
   return session && session->takes_leases && !session->ending;
+}
+
+bool Leases::IsMount(SessionId id) const {
+  const Session* session = sessions_.Find(id);
+  return session && session->keeps_removed;
+}
+
+bool Leases::MayBeHeld(InodeId file) {
+  return sessions_.MayBeOpen(file) || sessions_.known().Contains(file) ||
+         std::ranges::any_of(table_.Holders(file), [this](const LeaseHolder& one) { return IsMount(one.session); });
+}
+
+// From now on, leases don't keep the inode. The mounts that have one keep it until they disown it, unless `keeps_none`.
+void Leases::Orphaned(InodeId id, bool keeps_none) {
+  if (keeps_none) return sessions_.known().DropInode(id);
+  for (const LeaseHolder& holder : table_.Holders(id)) sessions_.AddKnown(holder.session, id);
+  sessions_.known().Orphaned(id);
 }
 
 bool Leases::HasExited(SessionId id) const {
@@ -289,6 +311,7 @@ Status Leases::Change(View& view, SessionId session, const std::vector<InodeChan
     const std::vector<LeaseHolder>& holders = table_.Holders(change.inode);
     for (const LeaseHolder& holder : holders) {
       if (holder.session == session || (spared && holder.suspended_for == MarkOf(holder.session, spared))) continue;
+      if (change.reaps && IsMount(holder.session)) continue;  // it has disowned the file, and so caches nothing of it
       if (!suspends)
         suspends =
             !contended && holders.size() <= kMostSuspended && (change.name.empty() || MaySuspendNames(change.inode));
@@ -325,6 +348,13 @@ LeaseMode Leases::InForce(SessionId session, InodeId id) const {
   return held == LeaseMode::kShared && table_.SuspendedFor(session, id) ? LeaseMode::kNone : held;
 }
 
+void Leases::HandBack(SessionId session, InodeId file) {
+  if (Held(session, file) == LeaseMode::kNone) return;
+  table_.Set(session, file, LeaseMode::kShared);
+  table_.Suspend(session, file, MarkOf(session, InodeChange::kAttributes));
+  if (on_returned_) on_returned_(session, file, LeaseMode::kShared);
+}
+
 // Returns whether the holder still has more than this recall allows. If a lease to be suspended has changed meanwhile,
 // returns false, and the operation's next attempt deals with it.
 bool Leases::Holds(const Wanted& wanted) const {
@@ -342,6 +372,7 @@ void Leases::HearAnswer(const std::vector<Wanted>& wanted, const pb::RecallLease
     if (running.contains(one.inode.value)) sessions_.AddUse(one.session, one.inode, FileUse::kExecuting);
     Returned(one, one.keep_below && kept.contains(one.inode.value), connections);
   }
+  for (const uint64_t inode : answer.disowned()) sessions_.Disown(wanted.front().session, InodeId(inode));
 }
 
 void Leases::Returned(const Wanted& lease, bool kept, uint64_t connections) {
@@ -349,6 +380,7 @@ void Leases::Returned(const Wanted& lease, bool kept, uint64_t connections) {
   if (!lease.small) {
     const LeaseMode left = kept ? LeaseMode::kShared : lease.leave;
     table_.Set(lease.session, lease.inode, left);
+    if (left == LeaseMode::kNone) sessions_.AddKnown(lease.session, lease.inode);
     if (kept) table_.Suspend(lease.session, lease.inode, kForAppends, lease.keep_below);
     if (on_returned_) on_returned_(lease.session, lease.inode, left);
     return;

@@ -37,6 +37,7 @@ class RecallLeasesResponse;
 
 namespace shoal::meta {
 
+class ChunkHooks;
 class HandIn;
 class Sessions;
 struct CallInfo;
@@ -79,6 +80,8 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // Registers ACQUIRE_LEASE, DELAY_RECALL and LIST_LEASES.
   void Register() override;
   void Interrupt() override;
+  // Sets the source of the chunk locations that come with a lease. Without one, none come.
+  void UseChunks(ChunkHooks& chunks) { chunks_ = &chunks; }
   // Sets a callback for when a client has answered a recall. It receives the lease that the client keeps.
   void OnReturned(std::function<void(SessionId, InodeId, LeaseMode)> callback) { on_returned_ = std::move(callback); }
 
@@ -91,8 +94,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
                          bool insist = false, uint64_t keep_below = 0);
   // Tries to grant a path lease in place of Tell, and returns whether the session then holds one. Never waits.
   bool TellPath(View& view, SessionId session, InodeId directory);
-  // Lets clients get ordinary leases on the directory again, until they next change it by turns.
-  void EndContention(InodeId directory);
+  bool IsContended(InodeId directory) { return ContentionOf(directory).contended(); }
   // Tries to grant a shared lease without waiting, for directory listings, and returns the session's lease. Returns
   // nullopt if another client holds the exclusive lease; the caller must then omit the inode's attributes.
   std::optional<LeaseMode> TellNow(SessionId session, InodeId id);
@@ -145,6 +147,10 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // another client holds one. Others then wait until the flush is complete; the client is not told. Requires that
   // nobody else has changed the file since.
   void Renew(SessionId session, InodeId id);
+  // Returns whether a file must outlive its last name, because a client may have it open or a kernel may know it.
+  bool MayBeHeld(InodeId file);
+  // Suspends a lease on a file at its holder's wish. Other clients can then read, move and remove it without a recall.
+  void HandBack(SessionId session, InodeId file);
   // Returns whether no other session holds any lease, so that there can be no conflicts.
   bool Alone(SessionId session) const {
     return table_.sessions() == 0 || (table_.sessions() == 1 && table_.CountOf(session) > 0);
@@ -237,7 +243,9 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   Task<Result<TxnId>> List(CallInfo info, const pb::ListLeasesRequest& request, pb::ListLeasesResponse& response);
   void Changed(const RecordChange& change) override;
   void SessionEnded(SessionId session);
+  void Orphaned(InodeId id, bool keeps_none);
   bool Takes(SessionId session) const;
+  bool IsMount(SessionId session) const;
   bool Closed(InodeId id, SessionId session);
   // Upgrades the session's lease to exclusive, if no other client holds one or has just competed for the inode. Returns
   // whether it did.
@@ -282,6 +290,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
 
   Sessions& sessions_;
   HandIn& hand_in_;
+  ChunkHooks* chunks_ = nullptr;
   LeaseTable table_;
   std::function<void(SessionId, InodeId, LeaseMode)> on_returned_;
   // When a name change last conflicted with other clients' leases, per directory. Indexed by inode modulo the size, so

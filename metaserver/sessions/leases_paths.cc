@@ -17,12 +17,8 @@ void Leases::SetContention(InodeId directory, Contention contention) {
   contentions_[directory.value % contentions_.size()] = {directory, contention};
 }
 
-void Leases::EndContention(InodeId directory) {
-  if (Contention* found = FindContention(directory)) *found = {};
-}
-
 bool Leases::TellPath(View& view, SessionId session, InodeId directory) {
-  if (view.again() || view.snapshot() || !ContentionOf(directory).contended()) return false;
+  if (view.again() || view.snapshot() || !IsContended(directory)) return false;
   if (!Takes(session) || asked_.contains({session, directory}) || Closed(directory, session)) return false;
   const uint64_t mark = MarkOf(session, kForNames);
   // Under any other lease, even a suspended one, the client may have names cached.

@@ -116,6 +116,7 @@ Status SessionOps::TakePart(const std::shared_ptr<Connection>& connection, const
   parts.lists.mutable_open_inodes()->MergeFrom(part.open_inodes());
   parts.lists.mutable_writing()->MergeFrom(part.writing());
   parts.lists.mutable_locks()->MergeFrom(part.locks());
+  parts.lists.mutable_known()->MergeFrom(part.known());
   parts.lists.mutable_shared()->MergeFrom(part.shared());
   parts.lists.mutable_exclusive()->MergeFrom(part.exclusive());
   return {};
@@ -234,6 +235,8 @@ Task<Result<TxnId>> SessionOps::OpenWhole(CallInfo info, const pb::OpenSessionRe
 }
 
 void SessionOps::CountTold(Session& session, const pb::OpenSessionRequest& request) {
+  session.keeps_removed = request.keeps_removed();
+  for (const uint64_t inode : request.known()) sessions_.AddKnown(session.id, InodeId(inode));
   std::unordered_map<InodeId, uint32_t> counts;
   for (uint64_t inode : request.open_inodes()) ++counts[InodeId(inode)];
   // Keep the larger of the client's open count and the metaserver's, since a response to OPEN may not have reached the
@@ -310,6 +313,8 @@ Task<Result<TxnId>> SessionOps::ReleaseInodes(CallInfo, const pb::ReleaseRequest
   session->last_seen = Now();
   for (uint64_t inode : request.inodes()) sessions_.Release(*session, InodeId(inode));
   for (uint64_t inode : request.written()) sessions_.EndWriting(session->id, InodeId(inode));
+  for (uint64_t inode : request.disowned()) sessions_.Disown(session->id, InodeId(inode));
+  for (uint64_t inode : request.suspended()) leases_.HandBack(session->id, InodeId(inode));
   co_return commit_.logged();
 }
 

@@ -43,6 +43,7 @@ uint32_t PermittedBits(const Session* session, InodeId inode) {
 Sessions::Sessions(const CoreContext& context, SessionTable& table)
     : CoreContext(context),
       table_(table),
+      known_(env_.loop, table),
       sessions_gauge_(env_.metrics.gauge("shoal_metaserver_sessions", "Open sessions")),
       orphans_gauge_(env_.metrics.gauge("shoal_metaserver_orphans", "Deleted files that are still open")),
       unsynced_gauge_(env_.metrics.gauge("shoal_metaserver_unsynced_operations", "Metadata changes not yet synced")),
@@ -53,6 +54,11 @@ Sessions::~Sessions() = default;
 void Sessions::Register() { applier_.Watch(KeyKind::kOrphan, this); }
 
 // ---- start and end ----
+
+void Sessions::Interrupt() {
+  timer_.reset();
+  known_.Stop();
+}
 
 Task<Status> Sessions::Load() {
   CO_TRY(co_await LoadSessions());
@@ -202,10 +208,26 @@ Status Sessions::CheckOpened(const pb::Caller& caller, InodeId id, const pb::Ino
 void Sessions::Release(Session& session, InodeId inode, uint32_t count) {
   const bool last = table_.RemoveOpens(session, inode, count);
   if (!session.opens.contains(inode)) EndWriting(session.id, inode);
-  if (last && orphans_.contains(inode) && !MayBeOpen(inode)) driver_.Spawn(ReapOrphan(inode));
+  if (last) ReapIfUnused(inode);
 }
 
 // ---- orphans ----
+
+void Sessions::AddKnown(SessionId id, InodeId inode) {
+  const Session* session = Find(id);
+  if (!session || !session->keeps_removed) return;
+  known_.Add(id, inode);
+  if (orphans_.contains(inode)) known_.Orphaned(inode);
+}
+
+void Sessions::Disown(SessionId session, InodeId inode) {
+  known_.Remove(session, inode);
+  ReapIfUnused(inode);
+}
+
+void Sessions::ReapIfUnused(InodeId inode) {
+  if (orphans_.contains(inode) && !MayBeOpen(inode) && !known_.Contains(inode)) driver_.Spawn(ReapOrphan(inode));
+}
 
 void Sessions::Changed(const RecordChange& change) {
   const InodeId inode(change.key.number(0));
@@ -240,7 +262,7 @@ Task<void> Sessions::ReapOrphans(std::vector<InodeId> orphans) {
 
 Task<void> Sessions::ReapOrphan(InodeId inode) {
   auto run = [this, inode](View& view) -> Status {
-    if (MayBeOpen(inode)) return {};
+    if (MayBeOpen(inode) || known_.Contains(inode)) return {};
     TRY(view.WaitWhileBusy(inode));
     TRY_ASSIGN(const pb::OrphanRecord* orphan, view.Get<pb::OrphanRecord>(OrphanKey(inode)));
     TRY_ASSIGN(const pb::InodeRecord* record, view.GetInode(inode));
@@ -412,6 +434,7 @@ void Sessions::Remove(SessionId id) {
   }
   std::vector<std::pair<InodeId, uint32_t>> opens(session->opens.begin(), session->opens.end());
   for (const auto& [inode, count] : opens) Release(*session, inode, count);
+  for (const InodeId inode : known_.DropSession(id)) ReapIfUnused(inode);
 }
 
 }  // namespace shoal::meta

@@ -14,6 +14,7 @@
 #include "common/proto/meta.pb.h"
 #include "common/rpc/rpc.h"
 #include "metaserver/events/kinds.h"
+#include "metaserver/sessions/known_files.h"
 #include "metaserver/txn/applier.h"
 #include "metaserver/txn/component.h"
 #include "metaserver/txn/context.h"
@@ -37,7 +38,7 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   // Loads the stored sessions and the orphans (deleted files that were still open), and starts the timer that expires
   // sessions.
   Task<Status> Load();
-  void Interrupt() override { timer_.reset(); }
+  void Interrupt() override;
   // Registers a callback that runs as soon as an ending session has been removed from memory, which is before its end
   // is durable.
   void OnGone(std::function<void(SessionId)> callback) { on_gone_.push_back(std::move(callback)); }
@@ -133,6 +134,11 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   // Closes `count` of the session's opens of the inode. If that was the last open of a file that has no name left,
   // starts deleting the file.
   void Release(Session& session, InodeId inode, uint32_t count = 1);
+  // Records that the session's kernel may know the inode. Does nothing unless its client is a mount.
+  void AddKnown(SessionId session, InodeId inode);
+  // Ends that record. Starts deleting the file if it has no name left, and nobody else holds it.
+  void Disown(SessionId session, InodeId inode);
+  KnownFiles& known() { return known_; }
   // Runs the OnClosed callbacks. Call when the session no longer has the file open for writing, though it may still
   // read it.
   void EndWriting(SessionId session, InodeId inode) const {
@@ -158,6 +164,7 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   void Note(EventKind kind, SessionId id, const std::string& client, const std::string& what);
   void Changed(const RecordChange& change) override;
   void Remove(SessionId id);
+  void ReapIfUnused(InodeId inode);
   Task<void> ReapOrphans(std::vector<InodeId> orphans);
   Task<void> ReapOrphan(InodeId inode);
   Task<void> EndExpired(SessionId id, std::string why);
@@ -166,6 +173,7 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   void Tick();
 
   SessionTable& table_;
+  KnownFiles known_;
   std::vector<std::function<void(SessionId)>> on_gone_, on_loaded_, on_back_, on_ended_;
   std::function<Task<void>(SessionId)> on_lapsing_;
   std::function<void()> on_tick_;

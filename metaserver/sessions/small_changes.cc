@@ -25,7 +25,8 @@ std::string OnlyNameOf(pb::Method method, const google::protobuf::MessageLite& r
 
 bool LeavesContent(pb::Method method, const google::protobuf::MessageLite& request) {
   if (method == pb::SET_ATTR) return !static_cast<const pb::SetAttrRequest&>(request).has_size();
-  return method == pb::LINK || method == pb::SET_XATTR || method == pb::REMOVE_XATTR;
+  return method == pb::LINK || method == pb::UNLINK || method == pb::RENAME || method == pb::SET_XATTR ||
+         method == pb::REMOVE_XATTR;
 }
 
 // Returns whether the operation only adds names, or moves or removes those of non-directories.
@@ -47,8 +48,11 @@ std::vector<InodeChange> InodeChangesOf(const View& view, pb::Method method, Cal
   for (const RecordChange& change : view.changes()) {
     if (change.key.kind() != KeyKind::kInode) continue;
     InodeChange& one = changes.emplace_back(InodeChange{InodeId(change.key.number(0))});
-    if (!call || !change.before || !change.record) continue;
+    if (!change.before) continue;
     const auto& before = static_cast<const pb::InodeRecord&>(*change.before);
+    const bool gone = !change.record || static_cast<const pb::InodeRecord&>(*change.record).trash().dormant();
+    one.reaps = gone && before.nlink() == 0 && !S_ISDIR(before.mode());
+    if (!call || gone) continue;
     if (S_ISREG(before.mode()) && LeavesContent(method, call->request())) one.small = InodeChange::kAttributes;
     if (!S_ISDIR(before.mode())) continue;
     one.name = OnlyNameOf(method, call->request());

@@ -21,6 +21,7 @@ struct InodeChange {
   // The inode is a directory whose names change, but whose permissions and subdirectories stay. Path leases survive
   // that.
   bool keeps_paths = false;
+  bool reaps = false;  // the inode is a file without a name, which is now deleted or left to the trash
 };
 
 // Returns the inode changes of an operation that is about to be committed. `call` is the client's request, or null if

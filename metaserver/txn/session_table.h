@@ -85,7 +85,8 @@ struct Session {
   // still send changes that it made under those leases.
   bool was_late = false;
   bool takes_leases = false;
-  uint64_t grants = 0;  // how often this metaserver has permitted the client to write a chunk
+  bool keeps_removed = false;  // the client is a mount, whose kernel may hold files without opening them
+  uint64_t grants = 0;         // how often this metaserver has permitted the client to write a chunk
   // The client reconnected with files still open, so it may hold leases and chunk write permissions from before a
   // restart, of which this metaserver has no record.
   bool claimed_opens = false;

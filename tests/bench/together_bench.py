@@ -21,7 +21,7 @@ processes. A wrong result fails its row.
 import argparse
 import shutil
 import statistics
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -31,16 +31,20 @@ from bench_parts import USER, Failed, chosen, in_turn, need_root, positive, save
 from peer_clusters import MooseFS, Peer
 from peer_systems import start_systems
 from shoal_peer import Shoal
-from together_rows import ROWS, SHARED_ROWS, Outcome, run_row
+from together_rows import ROWS, SHARED_ROWS, Outcome, Row, run_row
 
 
 def declare(parser: argparse.ArgumentParser) -> None:
+    declare_comparison(parser)
+    parser.add_argument("--mounts", type=positive, default=4, help="of each system (default: 4)")
+
+
+def declare_comparison(parser: argparse.ArgumentParser) -> None:
     declare_builds(parser)
     parser.add_argument("--moosefs", metavar="DIR[:DIR]", help="where the programs of MooseFS 4 are (default: PATH)")
     parser.add_argument("--no-peers", action="store_true", help="only the builds of --bin")
     parser.add_argument("--real", action="store_true",
                         help="behind a link that adds 0.6 ms; Shoal encrypted, and with standbys")
-    parser.add_argument("--mounts", type=positive, default=4, help="of each system (default: 4)")
     parser.add_argument("--seconds", type=positive, default=3, help="of a row that has no fixed length (default: 3)")
     parser.add_argument("--rounds", type=positive, default=1)
     parser.add_argument("--requests", action="store_true", help="also show Shoal's requests and recalls for each step")
@@ -57,14 +61,14 @@ def mount_more(system: Peer, count: int) -> list[Path]:
     return [system.mount, *points]
 
 
-def measure(system: Peer, points: Sequence[Path], name: str, options: argparse.Namespace) -> Outcome:
+def measure(system: Peer, points: Sequence[Path], name: str, row: Row, options: argparse.Namespace) -> Outcome:
     folder = points[0] / name
     folder.mkdir()
     folder.chmod(0o777)
     counted = system if options.requests and isinstance(system, Shoal) else None
     before = counted.requests() if counted else None
     try:
-        outcome = run_row(ROWS[name], [point / name for point in points], options.seconds, USER)
+        outcome = run_row(row, [point / name for point in points], options.seconds, USER)
         print(f"{name:20}{system.name:12}{outcome.rate:10.1f} steps/s; slowest {outcome.slowest * 1000:7.1f} ms", flush=True)
         if counted and before:
             print("    " + ", ".join(f"{method} {count / outcome.steps:.2f}"
@@ -74,7 +78,7 @@ def measure(system: Peer, points: Sequence[Path], name: str, options: argparse.N
         shutil.rmtree(folder)
 
 
-def report(names: Sequence[str], outcomes: dict[str, list[list[Outcome]]], file: str | None) -> None:
+def report(names: Sequence[str], outcomes: dict[str, list[list[Outcome]]], in_mean: Collection[str], file: str | None) -> None:
     """Prints a table of `outcomes[row][round][system]`. Ratios are those of the first system to the others."""
     result = {row: {"rates": [statistics.median(one.rate for one in side) for side in zip(*rounds, strict=True)],
                     "ratios": [statistics.median(r[0].rate / r[i].rate for r in rounds) for i in range(1, len(names))],
@@ -85,19 +89,20 @@ def report(names: Sequence[str], outcomes: dict[str, list[list[Outcome]]], file:
         print(f"{row:20}" + "".join(f"{rate:12.1f}" for rate in figures["rates"])
               + "".join(f"{ratio:9.2f}" for ratio in figures["ratios"])
               + "".join(f"{slowest:9.0f}" for slowest in figures["slowest_ms"]))
-    shared = [figures["ratios"] for row, figures in result.items() if ROWS[row] in SHARED_ROWS]
+    shared = [figures["ratios"] for row, figures in result.items() if row in in_mean]
     print(f"{'geometric means':20}" + " " * 12 * len(names)
           + "".join(f"{statistics.geometric_mean(column):9.2f}" for column in zip(*shared, strict=True)))
     save_json(file, result)
 
 
-def run(options: argparse.Namespace) -> int:
-    builds, rows = builds_of(options.bin), chosen(options.only, list(ROWS))
+def compare(table: Mapping[str, Row], in_mean: Collection[str], mounts: int, options: argparse.Namespace) -> int:
+    """Runs the chosen rows of `table` on each system, and returns the exit status."""
+    builds, rows = builds_of(options.bin), chosen(options.only, list(table))
     need_root("makes network namespaces")
     outcomes: dict[str, list[list[Outcome]]] = {}
     with scratch() as own, ExitStack() as stack:
         systems = start_systems(builds, options, own, stack, [MooseFS])
-        points = {system: mount_more(system, options.mounts) for system in systems}
+        points = {system: mount_more(system, mounts) for system in systems}
         for name in rows:
             rounds = []
             try:
@@ -107,10 +112,14 @@ def run(options: argparse.Namespace) -> int:
                         for other in systems:
                             other.set_idle(other is not system)
                         barriers.of_disk(own)()  # so that no system is timed syncing what another one wrote
-                        measured[system] = measure(system, points[system], name, options)
+                        measured[system] = measure(system, points[system], name, table[name], options)
                     rounds.append([measured[system] for system in systems])
                 outcomes[name] = rounds
             except (Failed, OSError) as error:
                 print(f"{name:20}{system.name:12}FAILED: {error}", flush=True)
-    report([system.name for system in systems], outcomes, options.json)
+    report([system.name for system in systems], outcomes, in_mean, options.json)
     return int(len(outcomes) < len(rows))
+
+
+def run(options: argparse.Namespace) -> int:
+    return compare(ROWS, [row.__name__ for row in SHARED_ROWS], options.mounts, options)

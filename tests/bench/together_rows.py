@@ -7,7 +7,7 @@ import multiprocessing
 import os
 import random
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -68,6 +68,20 @@ class Member:
                 self.team.progress[self.rank] = outcome.steps = outcome.steps + 1
         if pause:
             outcome.seconds = busy
+
+    def time_steps(self, steps: Iterator[object]) -> None:
+        """Times the steps that `steps` takes, until it ends or the time is over. Its clean-up counts too."""
+        with self.timed():
+            last = time.monotonic()
+            end = last + self.seconds
+            for _ in steps:
+                began, last = last, time.monotonic()
+                self.outcome.steps += 1
+                self.outcome.slowest = max(self.outcome.slowest, last - began)
+                if last > end:
+                    break
+            if isinstance(steps, Generator):
+                steps.close()
 
     @contextmanager
     def timed(self) -> Iterator[None]:

@@ -63,8 +63,7 @@ class PinnedFiles(unittest.TestCase):
         self.site.kill("metaserver")
         await_that("the mount gives its leases up", lambda: looker.blocks("os.stat('other')"))
         stored = self.site.files_on_disks()
-        # Queue the removal while the metaserver is down, so that it can arrive before the first mount opens the pinned
-        # file.
+        # Queue the removal while the metaserver is down, so that it can arrive before the first mount is back.
         self.assertTrue(remover.blocks("os.unlink('file'); os.unlink('other')"))
         self.site.start("metaserver")
         self.assertEqual(remover.answer(), "ok")
@@ -76,8 +75,7 @@ class PinnedFiles(unittest.TestCase):
         # The second stat, after the name's first timeout, makes the kernel cache the name for longer.
         holder.do("import pathlib, time; os.stat('file'); time.sleep(0.2); os.stat('file')")
         self.site.do(ANN, f"echo new >> {self.b}/file")
-        # Pin the file only after the mount has searched /proc for pins, which it does when its lease is recalled.
-        holder.do(f"time.sleep(0.2); {PIN}")
+        holder.do(PIN)
         self.site.do(ANN, f"rm {self.b}/file")
         self.assertEqual(holder.run(f"{READ}.split()"), "['old', 'new']")
 
@@ -101,20 +99,14 @@ class PinnedFiles(unittest.TestCase):
             holder.do(f"pathlib.Path('next').write_text('{number}'); os.rename('next', 'file'); os.close(pin); {PIN}")
             self.assertEqual(holder.run(f"os.unlink('file'); {READ}"), str(number))
 
-    def test_first_pins_are_kept_while_complete_searches_are_rationed(self) -> None:
-        remover, old, crowd = map(self.site.program, (self.a, self.a, self.site.top))
-        # A process counts as new until the second full search, so `old` would otherwise be searched for that reason.
-        remover.do("for _ in range(2): open('first', 'w').close(); os.unlink('first')")
-        # With so many descriptors, full searches of /proc soon use up the mount's processor budget for them.
-        crowd.do("for _ in range(4000): os.dup(0)")
-        for number in range(12):
-            remover.do(f"open('file', 'w').write('{number}')")
-            if number == 8:  # an old process must be searched too, if it has recently used the mount
-                old.do(f"import pathlib; os.path.exists('missing'); {PIN}")
-            holder = old if number == 8 else self.holder(self.a)
-            remover.do("os.unlink('file')")
-            self.assertEqual(holder.run(READ), str(number))
-            holder.end()
+    def test_a_pin_that_no_process_shows_is_kept(self) -> None:
+        holder = self.holder(self.a)
+        holder.do("import socket; ends = socket.socketpair(); socket.send_fds(ends[0], [b'x'], [pin]); os.close(pin)")
+        self.site.do(ANN, f"rm {self.b}/file")
+        self.site.restart("metaserver")
+        holder.do("os.listdir(); pin, = socket.recv_fds(ends[1], 1, 1)[1]")
+        self.assertEqual(holder.run(READ), "old")
+        self.assert_freed_with(holder)
 
     @needs_root
     def test_a_descriptor_gives_no_right_to_read(self) -> None:

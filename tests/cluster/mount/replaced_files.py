@@ -16,8 +16,7 @@ SIZE = 1 << 20
 
 class ReplacedFiles(unittest.TestCase):
     def setUp(self) -> None:
-        # Use a long session timeout, so that no space is freed merely because a frozen mount's session has expired.
-        self.site = self.enterContext(UserSite(settings={"session-timeout": "5m"}))
+        self.site = self.enterContext(UserSite())
         self.mounts = self.site.new_mount(), self.site.new_mount()
         self.a, self.b = map(home, self.mounts)
 
@@ -72,7 +71,24 @@ class ReplacedFiles(unittest.TestCase):
         self.look_up_everywhere()
         self.check_removal_frees()
 
-    def test_a_file_that_a_frozen_mount_has_only_looked_up_is_freed(self) -> None:
+    def test_a_file_is_freed_whatever_names_a_kernel_has_for_it(self) -> None:
+        self.look_up_everywhere()
+        self.site.do(ANN, f"cd {self.a}; mkdir d; ln file d/link; stat {self.b}/d/link; rm file; mv d/link file; rmdir d")
+        self.site.run("mount", "--upgrade", self.mounts[1])
+        self.check_removal_frees()
+
+    def test_a_file_that_has_taken_the_name_stays_in_place(self) -> None:
+        self.look_up_everywhere()
+        reader = self.site.program(self.b)
+        self.site.do(ANN, f"cd {self.a}; mv file old; touch file")
+        reader.do("new = os.open('file', os.O_RDONLY)")
+        self.site.do(ANN, f"rm {self.a}/old")
+        await_that("the quota is freed", lambda: self.quota_used() == 0, 10)
+        self.assertEqual(reader.run("value = os.readlink(f'/proc/self/fd/{new}')"), str(self.b / "file"))
+
+    def test_a_file_that_a_frozen_mount_has_only_looked_up_is_freed_with_its_session(self) -> None:
+        self.site.configure("metaserver", {"session-timeout": "3s"})
+        self.site.restart("metaserver")
         self.look_up_everywhere()
         # These changes recall the other mount's leases, while its kernel keeps the inode cached.
         self.site.do(ANN, f"cd {self.a}; touch 1 2 3; echo >> file; sync file")

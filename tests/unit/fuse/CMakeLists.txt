@@ -1,6 +1,6 @@
 shoal_test(fuse_options_test SOURCES options_test.cc LIBS shoal_fuse)
 shoal_test(fuse_creds_test SOURCES creds_test.cc LIBS shoal_fuse)
-shoal_test(fuse_nodes_test SOURCES nodes_test.cc answered_threads_test.cc cached_names_test.cc kernel_traits_test.cc ledger_test.cc pin_suspects_test.cc LIBS shoal_fuse)
+shoal_test(fuse_nodes_test SOURCES nodes_test.cc answered_threads_test.cc cached_names_test.cc kernel_traits_test.cc ledger_test.cc file_names_test.cc LIBS shoal_fuse)
 shoal_test(fuse_kernel_test SOURCES directory_moves_test.cc notifier_test.cc request_queue_test.cc LIBS shoal_fuse)
 shoal_test(fuse_file_steps_test SOURCES fake_kernel.cc fake_kernel_test.cc file_steps_test.cc LIBS shoal_fuse)
 shoal_test(fuse_dir_packer_test SOURCES dir_packer_test.cc LIBS shoal_fuse PkgConfig::FUSE3)

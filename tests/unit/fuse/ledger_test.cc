@@ -40,7 +40,8 @@ TEST(LedgerTest, NodesKeepCountsAndNewNumbers) {
   before.Told(second);
   const auto next = LeftBy(ledger);
   Nodes after(*next);
-  after.Inherit(true);
+  after.Inherit();
+  after.MarkInexact();
   EXPECT_EQ(after.NumbersOf(kMoved), before.NumbersOf(kMoved));
   EXPECT_EQ(after.InodeOf(second), kMoved);
   EXPECT_EQ(after.GenerationOf(second), before.GenerationOf(second));
