@@ -8,6 +8,7 @@ namespace {
 
 constexpr uint32_t kPlainReads = 4;  // this many small reads in a row are sent unchanged; later ones are widened
 constexpr uint64_t kFirstWidened = 64 << 10;  // size of the first widened read; it then quadruples, up to 1 MiB
+constexpr uint64_t kStrideBytes = 4 << 20;    // the most that is prefetched for a strided reader
 
 // Returns whether a read has failed after waiting for the full timeout. A prefetch that failed this way is not
 // repeated, so that the program does not wait that long twice.
@@ -78,8 +79,8 @@ void ReadAhead::FollowStride(uint64_t offset, size_t length, bool follows) {
   if (!stride.Note(offset, length) || follows) return records.clear();
   while (!records.empty() && (records.front()->step < stride.steps())) records.pop_front();
   DropOld(0);
-  if (core.options.read_ahead <= kSmallFileBytes || !state->IsClean()) return;
-  while (const std::optional<Stride::Range> range = stride.Next(state->size(), core.options.read_ahead)) {
+  if (!state->IsClean()) return;
+  while (const std::optional<Stride::Range> range = stride.Next(state->size(), kStrideBytes)) {
     records.push_back(NewBlock(range->begin, range->end));
     records.back()->step = range->step;
   }

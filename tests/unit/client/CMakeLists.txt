@@ -1,4 +1,4 @@
-shoal_test(client_gather_test SOURCES gather_test.cc LIBS shoal_client)
+shoal_test(client_gather_test SOURCES gather_test.cc stride_test.cc LIBS shoal_client)
 shoal_test(client_inode_state_test SOURCES inode_state_test.cc LIBS shoal_client)
 shoal_test(client_coded_test SOURCES coded_test.cc LIBS shoal_client)
 shoal_test(client_loss_test SOURCES loss_test.cc LIBS shoal_client)
