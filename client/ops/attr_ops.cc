@@ -72,6 +72,11 @@ Task<Result<Attr>> Engine::SetAttr(const Cred& cred, InodeId inode, const AttrCh
   Core& core = impl_->core;
   if (change.size && *change.size > kMaxFileSize)
     co_return Fail(ErrorCode::kFileTooBig, "a file can have at most 4 PiB");
+  const bool only_size = change.size && !change.mode && !change.uid && !change.gid && !change.atime_ns &&
+                         !change.atime_now && !change.mtime_ns;
+  if (handle && only_size) {
+    if (std::optional<Attr> cut = impl_->admission.TryTruncate(*handle, *change.size)) co_return std::move(*cut);
+  }
   pb::SetAttrRequest request = MakeRequest(inode, change, handle != nullptr);
   if (std::optional<Attr> early = impl_->early.SetAttr(core.session.Acting(cred), request)) co_return std::move(*early);
   StatePtr state = change.size ? core.State(inode) : core.Find(inode);

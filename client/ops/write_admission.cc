@@ -102,6 +102,17 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
   return Add(handle, offset, data, how, size_known);
 }
 
+std::optional<Attr> WriteAdmission::TryTruncate(const Handle& handle, uint64_t size) {
+  const StatePtr& state = handle.state();
+  const Attr* known = core_.leases.Own(state->inode);
+  if (!known || known->change > state->attr.change || !IsUnrestricted(*known) || HasSetIds(*known)) return std::nullopt;
+  const bool admitted = MayWrite(handle, false) && !state->writes_blocked && core_.gate.admits() &&
+                        leases_.MayGather(*state, false) && !FollowsDoubtfulWrites(*state, false);
+  if (!admitted || state->stored_by_mapping || !writer_.CutBuffered(state, size)) return std::nullopt;
+  state->uncommitted.AddEditor(handle.cred().uid);
+  return WithLocal(*state, *known);
+}
+
 Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buffer& data, const WriteHow& how,
                                      bool size_known) {
   const StatePtr& state = handle.state();

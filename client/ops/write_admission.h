@@ -38,6 +38,9 @@ class WriteAdmission {
   Task<Result<uint64_t>> Write(Handle& handle, uint64_t offset, Buffer data, WriteHow how);
   // Appends `record` to the file, atomically if it has at most 16 MiB, and returns its offset. See Engine::Append.
   Task<Result<uint64_t>> Append(Handle& handle, Buffer record);
+  // Truncates the file without a request, as part of the writes that are buffered, and returns its attributes. Returns
+  // nullopt, and changes nothing, if the metaserver must do it.
+  std::optional<Attr> TryTruncate(const Handle& handle, uint64_t size);
   // Returns whether a write to the file's chunk number `index` may first have to copy the chunk, because it is
   // erasure-coded or shared with a clone or snapshot. The copy needs up to a whole chunk of unreserved space and may
   // fail, so such a write is not acknowledged until it is stored.

@@ -44,6 +44,7 @@ class Gather {
   static constexpr size_t kMaxSegments = 256;   // runs of bytes in one batch
 
   void Insert(uint32_t offset, const Buffer& data);
+  void Cut(uint32_t begin, uint32_t end);  // discards the bytes in that range
   size_t bytes() const { return bytes_; }
   bool empty() const { return pieces_.empty(); }
   uint32_t blocks() const;  // that have some of the bytes
@@ -68,7 +69,6 @@ class Gather {
   using Pieces = std::map<uint32_t, Piece>;
 
   bool OverwriteOrAppend(uint32_t offset, const Buffer& data);
-  void Cut(uint32_t begin, uint32_t end);
 
   Pieces pieces_;  // by offset in the chunk; not overlapping
   size_t bytes_ = 0;

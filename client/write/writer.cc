@@ -125,6 +125,26 @@ void Writer::Extend(const StatePtr& state, uint64_t size) {
   state->uncommitted.Apply(size, Core::Now());
 }
 
+bool Writer::CutBuffered(const StatePtr& state, uint64_t size) {
+  if (size == 0 || size > state->size() || size < std::max(state->attr.size, state->uncommitted.applied_end()))
+    return false;
+  const uint64_t index = (size - 1) / kChunkSize;
+  const auto end = static_cast<uint32_t>(size - index * kChunkSize);
+  const ChunkWriterPtr writer = state->writers.Find(index);
+  if (!writer || (state->size() - 1) / kChunkSize != index || !writer->gather.Overlaps(end - 1, end)) return false;
+  if (size < state->size()) {
+    if (!writer->queue.empty()) return false;  // the journal's records of the cut bytes would have to stay
+    const size_t before = writer->gather.bytes();
+    writer->gather.Cut(end, kChunkSize);
+    Credit(before - writer->gather.bytes());
+    if (core_.journal) RecordAnew(state->inode, *writer);
+    state->uncommitted.TakeBack(size);
+  }
+  ++state->data_epoch;
+  state->uncommitted.Write(core_.session.Clock());
+  return true;
+}
+
 bool Writer::HasUsedShare(const InodeState& state, uint64_t offset) const {
   const size_t memory = core_.options.write_memory;
   if (sending_ < 2 || core_.dirty_bytes < memory / 4) return false;

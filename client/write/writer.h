@@ -52,6 +52,9 @@ class Writer {
                      std::vector<uint64_t> checksums);
   // Extends the file to at least `size` bytes without writing data. The next commit reports that to the metaserver.
   void Extend(const StatePtr& state, uint64_t size);
+  // Truncates the file to `size` if that takes away only bytes that no server has been sent, and a buffered byte then
+  // ends the file. Otherwise returns false, and changes nothing.
+  bool CutBuffered(const StatePtr& state, uint64_t size);
 
   // Starts sending the file's buffered writes. With `sync`, each chunk's last request, if not sent yet, also asks the
   // replicas to sync the chunk.

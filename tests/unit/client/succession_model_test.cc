@@ -36,6 +36,14 @@ class CrashingEngines : public testing::Test {
     file.bytes.resize(Below(file.bytes.size() + 5000));
     ASSERT_TRUE(mount.Run(mount->SetAttr(root, mount[file.handle].inode(), {.size = file.base + file.bytes.size()})));
   }
+  // Such a truncation often takes only buffered bytes, and so needs no request.
+  void WriteAndTrim(File& file) {
+    const size_t before = file.bytes.size();
+    Write(file);
+    if (Below(2) == 0 && file.bytes.size() > before) file.bytes.resize(before + Below(file.bytes.size() - before));
+    Handle& handle = mount[file.handle];
+    ASSERT_TRUE(mount.Run(mount->SetAttr(root, handle.inode(), {.size = file.base + file.bytes.size()}, &handle)));
+  }
   void Punch(File& file) {
     if (file.bytes.empty()) return;
     const size_t at = Below(file.bytes.size()), length = 1 + Below(file.bytes.size() - at);
@@ -109,6 +117,9 @@ class CrashingEngines : public testing::Test {
       case 9: return ToggleLock(file);
       case 10:
       case 11: return Restart();
+      case 12:
+      case 13:
+      case 14: return WriteAndTrim(file);
       default: return Write(file);
     }
   }
