@@ -18,7 +18,10 @@ constexpr int kDropRounds = 100;
 // wait. The wait is limited, because the invalidation may be blocked by a read that the mount has not received.
 constexpr int kFirstRoundWithoutReads = 2, kLastRoundWithoutReads = 9;
 constexpr Duration kReadsHeldBack = 250ms;
-constexpr Duration kLongestTurn = 10ms, kTurnIdle = 1ms;
+// A recall waits for a client that keeps writing: for kShortTurn, or if another writer asks, for kTurnPerRecall times
+// the duration of the last recall, up to kLongestTurn. It ends sooner if the writer pauses for a tenth of that time.
+constexpr Duration kShortTurn = 10ms, kLongestTurn = 100ms;
+constexpr int kTurnPerRecall = 3, kPausesInTurn = 10;
 constexpr Duration kLeaseComes = 50ms;  // a lock waits no longer for the lease that is fetched with it
 constexpr size_t kMaxContended = 10'000;
 constexpr uint64_t kLargestPage = 64 << 10;  // the largest page size that a kernel may use
@@ -256,7 +259,10 @@ Task<bool> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared, uint64_t keep_be
     if (drops_all) keep_below = 0;
   }
   co_await FinishLockedTurn(inode);
-  if (contended_.erase(inode)) co_await FinishTurn(inode);
+  if (const auto last = contended_.extract(inode)) {
+    const Duration turn = std::clamp(kTurnPerRecall * last.mapped(), kShortTurn, kLongestTurn);
+    co_await FinishTurn(inode, keep_shared ? kShortTurn : turn);
+  }
   if (core_.Find(inode)) co_await WriteOutFirst(inode);
   const bool kept = co_await WriteBackAndDrop(inode, keep_shared, keep_below);
   co_await locks_.Return(inode);
@@ -279,14 +285,14 @@ Task<void> LeaseKeeper::WriteOutFirst(InodeId inode) {
   if (!state->IsClean()) co_await writer_.Drain(state);
 }
 
-// Delays a recall for up to kLongestTurn while this client keeps writing the file. Otherwise clients that all write
+// Delays a recall for up to `turn` while this client keeps writing the file. Otherwise clients that all write
 // constantly would pass the lease on after every single write.
-Task<void> LeaseKeeper::FinishTurn(InodeId inode) {
+Task<void> LeaseKeeper::FinishTurn(InodeId inode, Duration turn) {
   const StatePtr state = core_.Find(inode);
-  const SteadyTime end = Core::Now() + kLongestTurn;
+  const SteadyTime end = Core::Now() + turn;
   while (state && core_.leases.MayBuffer(inode) && Core::Now() < end && !core_.stopping) {
     const uint64_t epoch = state->data_epoch;
-    co_await core_.loop.Sleep(kTurnIdle);
+    co_await core_.loop.Sleep(turn / kPausesInTurn);
     if (state->data_epoch == epoch) break;
   }
 }
@@ -317,18 +323,18 @@ void LeaseKeeper::EndLockedTurn(InodeId file) {
   if (state) state->progress.WakeAll();
 }
 
-// Delays a recall for up to kLongestTurn while a program holds the lock. Those who wait for the lock would otherwise
+// Delays a recall for up to kShortTurn while a program holds the lock. Those who wait for the lock would otherwise
 // take the lease away between that program's read and its write.
 Task<void> LeaseKeeper::FinishLockedTurn(InodeId file) {
   const auto is_over = [this, file] {
     const auto turn = turns_.find(file);
     return turn == turns_.end() || !turn->second.keeps_lease || !core_.leases.MayBuffer(file);
   };
-  if (const StatePtr state = core_.Find(file); state && !is_over())
-    co_await AwaitProgress(state, kLongestTurn, is_over);
+  if (const StatePtr state = core_.Find(file); state && !is_over()) co_await AwaitProgress(state, kShortTurn, is_over);
 }
 
 Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64_t keep_below) {
+  const SteadyTime began = Core::Now();
   bool keeps_start = keep_below != 0 && caches_ && core_.leases.ModeOf(inode) != LeaseMode::kNone &&
                      !invalidations_->Find(inode) && caches_->MayKeepBelow(inode, keep_below);
   LeaseBook::Held held = core_.leases.Recall(inode, keep_shared || keeps_start ? LeaseMode::kShared : LeaseMode::kNone);
@@ -385,7 +391,7 @@ Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64
     if (!keeps_start) ++state->data_epoch;
   }
   if (contended_.size() >= kMaxContended) contended_.clear();
-  if (!state->lease.waiting().empty()) contended_.insert(inode);
+  if (!state->lease.waiting().empty()) contended_[inode] = Core::Now() - began;
   core_.ending.Advance(inode, LeaseEvent::kWrittenBack);
   state->lease.EndRecall();
   state->progress.WakeAll();

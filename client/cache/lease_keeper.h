@@ -5,7 +5,6 @@
 #include <memory>
 #include <optional>
 #include <unordered_map>
-#include <unordered_set>
 #include <vector>
 
 #include "client/cache/locks.h"
@@ -108,7 +107,7 @@ class LeaseKeeper {
   Task<void> Suspend(InodeId inode, std::string name);
   Task<void> SuspendUnasked(InodeId file);
   void HearRemoved(InodeId file);
-  Task<void> FinishTurn(InodeId inode);
+  Task<void> FinishTurn(InodeId inode, Duration turn);
   Task<void> FinishLockedTurn(InodeId file);
   Task<void> AwaitProgress(StatePtr state, Duration limit, std::function<bool()> is_over);
   Task<void> FlushAndDrop(StatePtr state, bool drop, bool directory);
@@ -126,8 +125,9 @@ class LeaseKeeper {
   Caches* caches_ = nullptr;
   std::optional<PendingInvalidations> invalidations_;  // present only if caches_ is not null
   WaitList given_up_;
-  // Files on which a write was waiting for the lease when the last recall ended. Their next recall is briefly delayed.
-  std::unordered_set<InodeId> contended_;
+  // Files on which a write was waiting for the lease when the last recall ended, with how long that recall took. Their
+  // next recall is delayed.
+  std::unordered_map<InodeId, Duration> contended_;
   // The time for which a program holds an exclusive lock on all of a file.
   struct LockedTurn {
     uint64_t epoch = 0;        // InodeState::data_epoch at its start

@@ -48,8 +48,7 @@ void ReleaseSender::AddUnneeded(pb::ReleaseRequest& request) {
 
 void ReleaseSender::SendSoon() {
   if (link_.closed() || sending_) return;
-  // Another client may be about to use a file whose lease was handed back.
-  if (released_.size() + disowned_.size() >= kReleaseBatch || !handed_back_.empty()) {
+  if (released_.size() + disowned_.size() >= kReleaseBatch) {
     tasks_.Spawn(Send());
   } else if (!timer_) {
     timer_ = loop_.RunAfter(kReleaseDelay, [this] {

@@ -29,7 +29,7 @@ class ReleaseSender {
   void BeganWriting(InodeId inode);
   // Queues a notice that the kernel does not know the inode. If it is lost, the metaserver asks when that matters.
   void Disowned(InodeId inode);
-  // Sends a notice that the lease on `file` is suspended. If it is lost, the metaserver recalls the lease as usual.
+  // Queues a notice that the lease on `file` is suspended. If it is lost, the metaserver recalls the lease as usual.
   void HandedBack(InodeId file);
   // Records that the metaserver may have counted an open of `inode` twice, so that a KEEP_ALIVE corrects the count
   // later.

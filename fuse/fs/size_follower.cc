@@ -1,5 +1,7 @@
 #include "fuse/fs/size_follower.h"
 
+#include <fcntl.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -15,6 +17,13 @@ using Following = KernelFile::Following;
 constexpr Duration kSoon = 1ms;
 constexpr Duration kSeldom = 1s;
 
+// Returns whether the file is open in a way that lets a call use the kernel's size without asking for it.
+bool GoesBySize(const MountFs& fs, const KernelFile& file) {
+  return std::ranges::any_of(fs.HandlesOf(file.inode), [](const FileHandle* handle) {
+    return (handle->flags & (O_ACCMODE | O_APPEND)) != O_WRONLY;
+  });
+}
+
 }  // namespace
 
 SizeFollower::SizeFollower(MountFs& fs) : fs_(fs), wake_(fs.loop()), tasks_(fs.loop()) {}
@@ -23,7 +32,12 @@ void SizeFollower::Exposed(const KernelFilePtr& file) {
   if (stopped_ || !file || file->handles.all == 0) return;
   fs_.files().Share(*file);
   if (!file->saved.followed) file->saved.followed = fs_.ledger().Put(RecordKind::kFollowed, file->inode.value);
+  if (!GoesBySize(fs_, *file)) return;
   if (std::exchange(file->following, Following::kChanged) == Following::kNo) tasks_.Spawn(Follow(file));
+}
+
+void SizeFollower::Opened(const KernelFilePtr& file) {
+  if (file->saved.followed && file->following == Following::kNo) Exposed(file);
 }
 
 Task<void> SizeFollower::Follow(KernelFilePtr file) {

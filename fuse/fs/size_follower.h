@@ -19,8 +19,9 @@ class SizeFollower {
   explicit SizeFollower(MountFs& fs);
 
   // Starts to follow the file's size. Call it when other mounts may change the file from now on. Does nothing unless
-  // the file is open.
+  // the file is open. While it is open only for plain writes, this waits for the next call of Opened.
   void Exposed(const KernelFilePtr& file);
+  void Opened(const KernelFilePtr& file);
 
   // Stops all further size updates to the kernel.
   void Stop();

@@ -32,10 +32,14 @@ bool HasTrueAttr(MountFs& fs, const FetchedPage& fetched, const client::DirEntry
          fs.engine().HeldSince(entry.inode, fetched.leases);
 }
 
-// Each entry whose attributes have changed may cost a look-up; many cost more than a new page.
+// Each entry whose attributes have changed may cost a look-up; many cost more than a new page. A new page would still
+// lack the attributes of a file that another client has kept to itself.
 bool SavesLookups(MountFs& fs, const FetchedPage& fetched) {
   constexpr int kFew = 32;
-  const auto changed = [&](const client::DirEntry& entry) { return !HasTrueAttr(fs, fetched, entry); };
+  const auto changed = [&](const client::DirEntry& entry) {
+    if (entry.attr.leased) return !HasTrueAttr(fs, fetched, entry);
+    return fs.engine().HeldSince(entry.inode, fs.engine().LeaseClock());
+  };
   return std::ranges::count_if(fetched.page.entries, changed) <= kFew;
 }
 

@@ -109,6 +109,7 @@ Op Open(MountFs& fs, Call call, InodeId inode, fuse_file_info info, bool kill_su
   // The answer to OPEN carries no size. So unless the lease has been held throughout, start updating the kernel's size
   // of the file in the background.
   if (!(info.flags & O_TRUNC) && !fs.engine().HeldSince(inode, asked)) fs.follower().Exposed(file->kernel);
+  else fs.follower().Opened(file->kernel);
   if (kill_suid_sgid && (info.flags & O_TRUNC) && (opened->attr.mode & 06000)) {
     client::AttrChange change;
     change.kill_suid_sgid = true;
