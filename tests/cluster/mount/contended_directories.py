@@ -9,6 +9,7 @@ from collections.abc import Callable
 from support.environment import needs_root
 from support.user_site import PUBLIC, UserSite
 from support.users import ANN, BOB
+from support.wait import await_that
 
 TURNS = 30
 BACKGROUND = 6  # lookups that may fall into a count, since each mount checks its working directories now and then
@@ -49,6 +50,48 @@ class ContendedDirectories(unittest.TestCase):
         self.assertEqual([cost[method] for method in ("CREATE", "GET_XATTR", "RECALL")], [TURNS, 0, 0])
         self.assertLessEqual(cost["LOOKUP"], TURNS + BACKGROUND)
         self.assertLess(cost["GET_ATTR"], TURNS / 3)
+
+    def test_a_neighbour_reads_moves_and_removes_new_files_without_recalls(self) -> None:
+        maker, taker = self.bobs
+        for number in range(TURNS):
+            maker.do(f"fd = opened('new{number}'); os.write(fd, b'x'); os.close(fd)")
+            self.contend(3)
+        await_that("the maker has handed its leases back", lambda: not self.cost_of(
+            lambda: taker.do(f"os.stat('new{TURNS - 1}')"))["RECALL"])
+
+        def take() -> None:
+            for number in range(TURNS):
+                self.assertEqual(taker.run(f"value = open('new{number}').read()"), "x")
+                taker.do(f"os.rename('new{number}', 'taken'); os.unlink('taken')")
+                self.contend(3)
+
+        self.assertLess(self.cost_of(take)["RECALL"], TURNS / 3)
+
+    def test_a_lock_brings_its_file_along(self) -> None:
+        def count(turns: int) -> None:
+            for program in itertools.islice(itertools.cycle(self.bobs), turns):
+                program.do("flock(fd); os.pwrite(fd, b'%9d' % (int(os.pread(fd, 9, 0) or 0) + 1), 0); "
+                           "fcntl.flock(fd, fcntl.LOCK_UN)")
+
+        for program in self.bobs:
+            program.do("fd = opened('counter')")
+        count(4)
+        cost = self.cost_of(lambda: count(TURNS))
+        self.assertLess(cost["ACQUIRE_LEASE"], 1.5 * TURNS)
+        self.assertLess(cost["GET_EXTENTS"], TURNS / 2)
+        self.assertEqual(int(self.ann.run("value = open('counter').read()")), TURNS + 4)
+
+    def test_mounts_that_begin_to_change_a_directory_at_once_use_no_outdated_name(self) -> None:
+        for number in range(20):
+            self.ann.do(f"os.mkdir('d{number}'); os.chmod('d{number}', 0o777)")
+            self.ann.do(f"for name in 'ab': os.close(opened('d{number}/' + name))")
+            for program in self.bobs:
+                program.do(f"for name in 'ab': os.stat('d{number}/' + name)")
+            for program, name in zip(self.bobs, "ab", strict=True):
+                program.begin(f"os.unlink('d{number}/{name}')")
+            self.assertEqual([program.answer() for program in self.bobs], ["ok", "ok"])
+            for program, name in zip(self.bobs, "ba", strict=True):
+                self.assertEqual(program.run(f"os.open('d{number}/{name}', os.O_PATH)"), "ENOENT")
 
     def test_names_and_times_are_current(self) -> None:
         times = "value = os.stat('.').st_mtime_ns, os.stat('.').st_nlink, sorted(os.listdir())"
