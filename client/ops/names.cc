@@ -127,7 +127,8 @@ Task<Result<Attr>> Engine::LookUpEntry(const Cred& cred, InodeId parent, std::st
   request.set_to_read(to_read);
   request.set_may_read(impl_->small_files.AreRead());
   request.set_with_directory(with_directory);
-  if (plain && impl_->ahead.LooksUp(cred, parent)) co_await impl_->ahead.ListAll(cred, parent);
+  if (plain && !leases.FindPath(parent) && impl_->ahead.LooksUp(cred, parent))
+    co_await impl_->ahead.ListAll(cred, parent);
   uint64_t since = 0;
   Result<pb::AttrResponse> response = co_await SendLookup(impl_->core, cred, request, &since);
   if (response && response->has_directory()) (void)impl_->core.Seen(response->directory(), since);

@@ -44,7 +44,7 @@ Status CheckDirectory(const Namespace& ns, View& view, const pb::ReadDirRequest&
   *attributes =
       request.with_attr() && (!request.caller().squashed() || CheckAccess(request.caller(), *inode, kExecute));
   // While the names keep changing, each is looked up anyway, and leases on the files would only have to be recalled.
-  if (!request.complete() && !view.snapshot() && ns.leases.IsContended(InodeId(request.inode()))) *attributes = false;
+  if (!view.snapshot() && ns.leases.IsContended(InodeId(request.inode()))) *attributes = false;
   if (*attributes) {
     const Status searchable =
         CheckRightsSinceSnapshot(ns.driver, ns.store, view, request.caller(), InodeId(request.inode()), kExecute);
