@@ -1,5 +1,6 @@
 #include "metaserver/sessions/small_changes.h"
 
+#include <linux/fs.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -23,10 +24,21 @@ std::string OnlyNameOf(pb::Method method, const google::protobuf::MessageLite& r
   }
 }
 
-bool LeavesContent(pb::Method method, const google::protobuf::MessageLite& request) {
+// Returns whether a rename puts its source in the place of another inode.
+bool Replaces(const View& view, const pb::RenameRequest& rename) {
+  return (rename.flags() & RENAME_EXCHANGE) || std::ranges::any_of(view.changes(), [](const RecordChange& change) {
+           if (change.key.kind() != KeyKind::kInode || !change.before) return false;
+           return !change.record || static_cast<const pb::InodeRecord&>(*change.record).nlink() <
+                                        static_cast<const pb::InodeRecord&>(*change.before).nlink();
+         });
+}
+
+// A file that replaces another needs a full recall, for which its writer syncs it. A power cut could otherwise take
+// both versions.
+bool LeavesContent(const View& view, pb::Method method, const google::protobuf::MessageLite& request, bool unlinked) {
+  if (method == pb::RENAME) return unlinked || !Replaces(view, static_cast<const pb::RenameRequest&>(request));
   if (method == pb::SET_ATTR) return !static_cast<const pb::SetAttrRequest&>(request).has_size();
-  return method == pb::LINK || method == pb::UNLINK || method == pb::RENAME || method == pb::SET_XATTR ||
-         method == pb::REMOVE_XATTR;
+  return method == pb::LINK || method == pb::UNLINK || method == pb::SET_XATTR || method == pb::REMOVE_XATTR;
 }
 
 // Returns whether the operation only adds names, or moves or removes those of non-directories.
@@ -53,7 +65,9 @@ std::vector<InodeChange> InodeChangesOf(const View& view, pb::Method method, Cal
     const bool gone = !change.record || static_cast<const pb::InodeRecord&>(*change.record).trash().dormant();
     one.reaps = gone && before.nlink() == 0 && !S_ISDIR(before.mode());
     if (!call || gone) continue;
-    if (S_ISREG(before.mode()) && LeavesContent(method, call->request())) one.small = InodeChange::kAttributes;
+    const bool unlinked = static_cast<const pb::InodeRecord&>(*change.record).nlink() < before.nlink();
+    if (S_ISREG(before.mode()) && LeavesContent(view, method, call->request(), unlinked))
+      one.small = InodeChange::kAttributes;
     if (!S_ISDIR(before.mode())) continue;
     one.name = OnlyNameOf(method, call->request());
     one.keeps_paths = KeepsPaths(view, method, call->request());

@@ -67,6 +67,13 @@ class ContendedDirectories(unittest.TestCase):
 
         self.assertLess(self.cost_of(take)["RECALL"], TURNS / 3)
 
+    def test_a_neighbours_file_is_synced_before_it_replaces_another(self) -> None:
+        maker, mover = self.bobs
+        maker.do("fd = opened('new'); os.write(fd, b'x'); os.close(fd)")
+        await_that("the chunkserver reports the write", self.site.unsynced_bytes)
+        mover.do("os.rename('new', '1')")
+        self.site.assert_all_synced()
+
     def test_a_lock_brings_its_file_along(self) -> None:
         def count(turns: int) -> None:
             for program in itertools.islice(itertools.cycle(self.bobs), turns):
