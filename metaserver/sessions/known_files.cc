@@ -17,6 +17,14 @@ constexpr size_t kFilesInNotice = 16384;
 
 void KnownFiles::Remove(SessionId session, InodeId file) {
   table_.Set(session, file, LeaseMode::kNone);
+  StopTelling(session, file);
+}
+
+void KnownFiles::Named(InodeId file) {
+  for (const LeaseHolder& holder : table_.Holders(file)) StopTelling(holder.session, file);
+}
+
+void KnownFiles::StopTelling(SessionId session, InodeId file) {
   for (FilesBySession* files : {&orphans_, &untold_}) {
     const auto kept = files->find(session);
     if (kept != files->end() && kept->second.erase(file) > 0 && kept->second.empty()) files->erase(kept);

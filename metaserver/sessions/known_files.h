@@ -26,8 +26,9 @@ class KnownFiles {
   void Add(SessionId session, InodeId file) { table_.Set(session, file, LeaseMode::kShared); }
   void Remove(SessionId session, InodeId file);
   bool Contains(InodeId file) { return table_.inodes() > 0 && !table_.Holders(file).empty(); }
-  // Starts to tell the file's holders that it has lost its last name.
+  // These start and stop telling the file's holders that it has no name.
   void Orphaned(InodeId file);
+  void Named(InodeId file);
   void DropInode(InodeId file);
   // Returns the removed files that the session has kept.
   std::unordered_set<InodeId> DropSession(SessionId session);
@@ -35,6 +36,7 @@ class KnownFiles {
 
  private:
   using FilesBySession = std::map<SessionId, std::unordered_set<InodeId>>;
+  void StopTelling(SessionId session, InodeId file);
   void Tell(const FilesBySession& files);
   void RemindLater();
 

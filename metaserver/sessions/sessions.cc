@@ -235,6 +235,7 @@ void Sessions::Changed(const RecordChange& change) {
     orphans_.insert(inode);
   } else {
     orphans_.erase(inode);
+    known_.Named(inode);
   }
 }
 

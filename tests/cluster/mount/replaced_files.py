@@ -86,6 +86,15 @@ class ReplacedFiles(unittest.TestCase):
         await_that("the quota is freed", lambda: self.quota_used() == 0, 10)
         self.assertEqual(reader.run("value = os.readlink(f'/proc/self/fd/{new}')"), str(self.b / "file"))
 
+    def test_a_file_that_has_got_a_name_again_keeps_it(self) -> None:
+        self.look_up_everywhere()
+        maker = self.site.program(self.a)
+        maker.do("fd = os.open('.', os.O_TMPFILE | os.O_RDWR, 0o600); top = os.open('.', os.O_PATH)")
+        maker.do("os.link(f'/proc/self/fd/{fd}', 'new', dst_dir_fd=top); new = os.open('new', os.O_RDONLY)")
+        self.site.do(ANN, f"rm {self.b}/file")
+        await_that("the quota is freed", lambda: self.quota_used() == 0, 10)
+        self.assertEqual(maker.run("value = os.readlink(f'/proc/self/fd/{new}')"), str(self.a / "new"))
+
     def test_a_file_that_a_frozen_mount_has_only_looked_up_is_freed_with_its_session(self) -> None:
         self.site.configure("metaserver", {"session-timeout": "3s"})
         self.site.restart("metaserver")
