@@ -91,7 +91,7 @@ void ReadAhead::Advance(uint64_t offset, size_t length) {
   const bool follows = sequential || (bridges_gaps && offset > next && offset - next <= kSmallRead);
   next = offset + length;
   if (!sequential) window = 0;
-  FollowStride(offset, length, follows);
+  if (bridges_gaps) FollowStride(offset, length, follows);
   if (!follows) {
     run = 0;
     blocks.clear();

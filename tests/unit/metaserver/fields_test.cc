@@ -20,8 +20,11 @@ const std::set<std::string> kUncheckedInodes = {
     "KeepAliveRequest.released",  // only closes files that the session itself has open
     "ReleaseRequest.inodes",      // only closes files that the session itself has open
     "ReleaseRequest.written",     // only ends the session's own write access
+    "ReleaseRequest.disowned",    // only ends the session's own hold on a removed file
+    "ReleaseRequest.suspended",   // only weakens the session's own lease
     // Keeps a removed file from being freed, but grants no access (Session::permitted).
     "OpenSessionRequest.open_inodes",
+    "OpenSessionRequest.known",        // grants no access; DropForeignClaims drops those outside the key's root
     "OpenSessionRequest.shared",       // a lease grants no access, and delays others by at most the session timeout
     "OpenSessionRequest.exclusive",    // an exclusive lease grants no access either
     "OpenSessionRequest.locks.inode",  // the operation checks each lock itself (CheckLock)

@@ -164,6 +164,19 @@ TEST_F(TenantEdges, ClaimsOutsideAreDropped) {
   EXPECT_FALSE(IsLocked(theirs_.file) || IsLocked(gone_));
 }
 
+TEST_F(TenantEdges, AFileClaimedAsKnownOutsideIsNotKept) {
+  auto make = Named<pb::MknodRequest>(theirs_.top, "fifo");
+  make.set_mode(S_IFIFO | 0600);
+  const uint64_t fifo = Must<pb::AttrResponse>(admin_, pb::MKNOD, make).attr().inode();
+  Reconnect(*tenant_);
+  pb::OpenSessionRequest claims = tenant_->Resumption();
+  claims.set_keeps_removed(true);
+  claims.add_known(fifo);
+  Must<pb::OpenSessionResponse>(*tenant_, pb::OPEN_SESSION, claims);
+  Must<pb::UnlinkResponse>(admin_, pb::UNLINK, Named<pb::UnlinkRequest>(theirs_.top, "fifo"));
+  EXPECT_TRUE(Eventually([&] { return Code(admin_, pb::GET_ATTR, About<pb::GetAttrRequest>(fifo)) == "STALE"; }));
+}
+
 TEST_F(TenantEdges, LeasesClaimedOutsideAreRecalled) {
   cluster_.StopMeta();
   cluster_.StartMeta();

@@ -14,18 +14,17 @@ using AnyMessage = google::protobuf::Message;
 
 // The fields in which an inode outside the key's directory does not get the request refused, but is treated like a
 // deleted inode.
-const std::set<std::string> kIgnoredOutside = {"AcquireLeaseRequest.alone",  "BlameRequest.inode",
-                                               "BlameRequest.parent",        "GetAreasRequest.after",
-                                               "KeepAliveRequest.released",  "ReleaseRequest.inodes",
-                                               "RemoveTreeRequest.inode",    "RemoveTreeRequest.places.inode",
-                                               "RenameRequest.inode",        "RenameRequest.replaced",
-                                               "ReturnLocksRequest.file",    "ReturnLocksRequest.locks.inode",
-                                               "UnlinkRequest.inode",        "ReleaseRequest.written",
-                                               "SetAttrRequest.atimes.inode"};
+const std::set<std::string> kIgnoredOutside = {
+    "AcquireLeaseRequest.alone",  "BlameRequest.inode",     "BlameRequest.parent",     "GetAreasRequest.after",
+    "KeepAliveRequest.released",  "ReleaseRequest.inodes",  "RemoveTreeRequest.inode", "RemoveTreeRequest.places.inode",
+    "RenameRequest.inode",        "RenameRequest.replaced", "ReturnLocksRequest.file", "ReturnLocksRequest.locks.inode",
+    "UnlinkRequest.inode",        "ReleaseRequest.written", "ReleaseRequest.disowned", "ReleaseRequest.suspended",
+    "SetAttrRequest.atimes.inode"};
 // The fields in which a reconnecting client claims open files, leases and locks. They are tested in edges_test.cc
 // instead.
 const std::set<std::string> kClaims = {"OpenSessionRequest.open_inodes", "OpenSessionRequest.shared",
-                                       "OpenSessionRequest.exclusive", "OpenSessionRequest.locks.inode"};
+                                       "OpenSessionRequest.exclusive", "OpenSessionRequest.locks.inode",
+                                       "OpenSessionRequest.known"};
 
 bool IsSnapshotField(const std::string& name) {
   return name.ends_with("snapshot") || name == "from" || name == "to" || name == "number";
