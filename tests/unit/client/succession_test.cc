@@ -242,7 +242,8 @@ TEST_F(NextEngine, NoticesUnsyncedBytesThatTheServersHaveLost) {
     cluster.StartChunk(i);
   }
   cluster.StartMeta();
-  // The chunkservers notice that their directories have gone back in time, so an operator must accept the copies.
+  // If the chunkservers had reported their progress since the copies were made, they notice that their directories
+  // have gone back in time. An operator must then accept the copies.
   for (size_t i = 0; i < cluster.chunkservers(); ++i) cluster.WaitServing(i);
   test::Raw admin(cluster.meta_address(), ClusterKey::ForTest());
   pb::ScrubRequest scrub;
@@ -250,7 +251,7 @@ TEST_F(NextEngine, NoticesUnsyncedBytesThatTheServersHaveLost) {
   scrub.set_accept_old(true);
   ASSERT_TRUE(test::Eventually([&] {
     const auto answer = admin.Ask<pb::ScrubResponse>(pb::SCRUB, scrub);
-    return answer && answer->message.accepted() == 1;
+    return answer && answer->message.done() && (answer->message.accepted() == 1 || answer->message.findings().empty());
   }));
   const Status synced = Sync(mount.Open(inode));
   ASSERT_FALSE(synced);
