@@ -53,7 +53,8 @@ def files_of(size: int, count: int = FILES) -> Callable[[], None]:
 def read_at(offsets: Sequence[int], length: int) -> Iterator[None]:
     with open("file", "rb", buffering=0) as file:
         for offset in offsets:
-            yield expect(os.pread(file.fileno(), length, offset).count(b"x"), length, offset)
+            expect(os.pread(file.fileno(), length, offset).count(b"x"), length, offset)
+            yield
 
 
 def write_at(offsets: Sequence[int], length: int) -> Iterator[object]:
@@ -95,19 +96,23 @@ def read_members() -> Iterator[None]:
 def map_and_scan() -> Iterator[None]:
     with open("file", "rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as pages:
         for start in range(0, LARGE, MIB):
-            yield expect(pages[start:start + MIB:PAGE], b"x" * (MIB // PAGE), start)
+            expect(pages[start:start + MIB:PAGE], b"x" * (MIB // PAGE), start)
+            yield
 
 
 @row(files_of(512 * KIB, 300))
 def read_headers() -> Iterator[None]:
     for name in range(300):
         with open(str(name), "rb", buffering=0) as file:
-            yield expect(file.read(512), b"x" * 512, name)
+            expect(file.read(512), b"x" * 512, name)
+            yield
 
 
 @row(files_of(SMALL))
 def read_shuffled() -> Iterator[None]:
-    return (expect(get(name), b"x" * SMALL, name) for name in shuffled(FILES))
+    for name in shuffled(FILES):
+        expect(get(name), b"x" * SMALL, name)
+        yield
 
 
 @row(files_of(0))
@@ -117,27 +122,37 @@ def stat_missing() -> Iterator[object]:
 
 @row(files_of(0))
 def list_again() -> Iterator[None]:
-    return (expect(len(os.listdir()), FILES, "the listing") for _ in itertools.count())
+    for _ in itertools.count():
+        expect(len(os.listdir()), FILES, "the listing")
+        yield
 
 
 @row(files_of(SMALL))
 def change_modes() -> Iterator[None]:
-    return (os.chmod(str(name), 0o600) for name in range(FILES))
+    for name in range(FILES):
+        os.chmod(str(name), 0o600)
+        yield
 
 
 @row(files_of(SMALL))
 def rewrite_files() -> Iterator[None]:
-    return (put(name, bytes(SMALL)) for name in range(FILES))
+    for name in range(FILES):
+        put(name, bytes(SMALL))
+        yield
 
 
 @row(files_of(SMALL))
 def append_to_files() -> Iterator[None]:
-    return (put(name, b"line\n", os.O_APPEND) for name in range(FILES))
+    for name in range(FILES):
+        put(name, b"line\n", os.O_APPEND)
+        yield
 
 
 @row(files_of(SMALL))
 def link_files() -> Iterator[None]:
-    return (os.link(str(name), f"{name}.link") for name in range(FILES))
+    for name in range(FILES):
+        os.link(str(name), f"{name}.link")
+        yield
 
 
 @row()
@@ -145,7 +160,8 @@ def write_and_cut() -> Iterator[None]:
     with open("file", "wb", buffering=0) as file:
         for number in itertools.count(1):
             os.pwrite(file.fileno(), bytes(2 * PAGE), (number - 1) * PAGE)
-            yield os.ftruncate(file.fileno(), number * PAGE)
+            os.ftruncate(file.fileno(), number * PAGE)
+            yield
 
 
 @row()
@@ -159,7 +175,9 @@ def rewrite_in_place() -> Iterator[object]:
 
 @row()
 def rewrite_status() -> Iterator[None]:
-    return (put("status", b"%d\n" % number) for number in itertools.count())
+    for number in itertools.count():
+        put("status", b"%d\n" % number)
+        yield
 
 
 @row()
@@ -182,7 +200,8 @@ def write_and_read_back() -> Iterator[None]:
     with open("file", "w+b", buffering=0) as file:
         for offset in itertools.count(0, 1000):
             os.pwrite(file.fileno(), b"x" * 1000, offset)
-            yield expect(os.pread(file.fileno(), 1000, offset), b"x" * 1000, offset)
+            expect(os.pread(file.fileno(), 1000, offset), b"x" * 1000, offset)
+            yield
 
 
 @row()
@@ -190,21 +209,24 @@ def scratch_files() -> Iterator[None]:
     for name in itertools.count():
         put(name, bytes(SMALL), os.O_EXCL)
         expect(get(name), bytes(SMALL), name)
-        yield os.unlink(str(name))
+        os.unlink(str(name))
+        yield
 
 
 @row()
 def lock_directories() -> Iterator[None]:
     while True:
         os.mkdir("lock")
-        yield os.rmdir("lock")
+        os.rmdir("lock")
+        yield
 
 
 @row()
 def lock_files() -> Iterator[None]:
     while True:
         with open("lock", "a") as file:
-            yield fcntl.flock(file, fcntl.LOCK_EX)
+            fcntl.flock(file, fcntl.LOCK_EX)
+            yield
 
 
 @row()
