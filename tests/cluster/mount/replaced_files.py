@@ -95,6 +95,14 @@ class ReplacedFiles(unittest.TestCase):
         await_that("the quota is freed", lambda: self.quota_used() == 0, 10)
         self.assertEqual(maker.run("value = os.readlink(f'/proc/self/fd/{new}')"), str(self.a / "new"))
 
+    def test_a_writer_syncs_without_error_after_another_mount_has_removed_its_unsynced_file(self) -> None:
+        for sync in "sync -f .", "shoal sync .":
+            self.site.do(ANN, f"head -c {SIZE} /dev/zero > {self.a}/file; stat {self.b}/file")
+            await_that("the file is stored", self.site.files_on_disks)
+            self.site.do(ANN, f"rm {self.b}/file")
+            self.assertTrue(self.site.deletes_until(lambda: not self.site.files_on_disks(), 30))
+            self.site.do(ANN, f"cd {self.a}; {sync}")
+
     def test_a_file_that_a_frozen_mount_has_only_looked_up_is_freed_with_its_session(self) -> None:
         self.site.configure("metaserver", {"session-timeout": "3s"})
         self.site.restart("metaserver")

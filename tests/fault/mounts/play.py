@@ -1,5 +1,6 @@
 """Runs one round of the checker of mounts: a workload under a fault, and then the checks common to all workloads."""
 
+import contextlib
 import functools
 import os
 import pathlib
@@ -57,6 +58,9 @@ class Play:
         self.site.shell(self.user, f"shoal sync {self.round.folders[0]}")
         if self.checks_sync:
             self.site.run("sync")  # syncs what earlier rounds' dead mounts and removed files have left unsynced
+            for mount in self.scene.mounts:
+                with contextlib.suppress(OSError):  # a device reports an earlier round's loss to its next sync
+                    self._sync_by_device(mount)
 
     def _act(self, seconds: float) -> list[str]:
         round = self.round
