@@ -21,7 +21,6 @@ namespace {
 constexpr Duration kWriteAhead = 20s, kFinishRequests = 4s, kFreeze = 4s;
 constexpr Duration kReachCluster = 5s;
 constexpr Duration kLookAtRequests = 2ms;
-// For this first part of kFinishRequests, the worker still serves system calls that the kernel retries after ESTALE.
 
 Task<Status> ReachCluster(EventLoop& loop, client::ClientOptions options) {
   Metrics metrics;
