@@ -20,7 +20,8 @@ void ExpectSame(const FileNames& names, const Model& model) {
     const InodeId file(number);
     const std::optional<NodeName> any = names.AnyOf(file);
     ASSERT_EQ(any.has_value(), std::ranges::count(model, file, &Model::value_type::second) > 0);
-    if (any) ASSERT_EQ(model.at({any->directory, any->name}), file);
+    if (!any) continue;
+    ASSERT_EQ(model.at({any->directory, any->name}), file);
   }
 }
 
