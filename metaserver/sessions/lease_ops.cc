@@ -43,7 +43,7 @@ Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest
     TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));
     if (request.exclusive() && asked_.contains({session, id})) {
       crossed = true;
-      return view.RetryAfter(1ms);
+      return AwaitAnswer(view, {session, id});
     }
     // A client can have a running program open for writing, as when its session had ended and the program started
     // meanwhile. It can't write without this lease.

@@ -17,22 +17,22 @@
 namespace shoal::meta {
 namespace {
 
-constexpr Duration kOthersFirst = 5ms;  // after a recall, the head start of the session that has waited longest
-// The head start after a recall grows by the reconnection jitter divided by this. With many clients, the event loop
-// takes longer to get back to the waiting request.
-constexpr int kJitterPerHeadStart = 20;
+// The time within which an operation restarts once its wait has ended. With many clients the event loop takes longer,
+// so the reconnection jitter is added, divided by kJitterPerRestart.
+constexpr Duration kRestartsWithin = 5ms;
+constexpr int kJitterPerRestart = 20;
 constexpr size_t kMaxInodes = 1'000'000;  // with more leased inodes than this, some leases are recalled
 constexpr size_t kRecalledAtOnce = 2000;
 constexpr Duration kAskAgain = 100ms;
 constexpr Duration kComesBack = 2s;  // a live client reconnects within this time
-constexpr Duration kTryAgain = 1ms;  // the retry delay for a lease that can't be granted yet
-constexpr size_t kManyClosed = 1000;
+constexpr size_t kManyShared = 1000;
 constexpr Duration kSharedLately = 1s;
 // Checks per session timeout of whether a recalled client's write is waiting for other clients.
 constexpr int kLooksAtWaiters = 8;
 // After a reader has recalled an exclusive lease, the holder waits this many times the recall's duration to get it
 // back. So readers spend at most a fifth of their time waiting for recalls.
 constexpr int kPausePerRecall = 4;
+constexpr Duration kShortestPause = 5ms;
 const size_t kFewAsked = TestCap<size_t>(8);
 // LeaseHolder::suspended_for of a lease that is suspended for appends. Unlike other values, it stays valid when the
 // holder reconnects.
@@ -44,6 +44,7 @@ Leases::Leases(const CoreContext& context, Sessions& sessions, HandIn& hand_in)
     : CoreContext(context),
       sessions_(sessions),
       hand_in_(hand_in),
+      queue_(env_.loop),
       recalls_(env_.metrics.counter("shoal_metaserver_lease_recalls_total", "Leases recalled from clients")),
       evictions_(env_.metrics.counter("shoal_metaserver_lease_evictions_total",
                                       "Sessions closed because they did not return a lease in time")),
@@ -55,6 +56,7 @@ Leases::~Leases() { *alive_ = false; }
 
 void Leases::Interrupt() {
   stopping_ = true;
+  queue_.WakeAll();
   for (auto& [lease, waiting] : asked_) waiting.WakeAll();
   for (auto& [id, recalling] : recalling_) recalling.few_left.WakeAll();
 }
@@ -134,32 +136,52 @@ bool Leases::HasExited(SessionId id) const {
 
 // ---- called inside operations ----
 
-// Returns whether `session` may get no new lease on the inode right now: the file is changing, or its leases are being
-// recalled, or another session has priority. A new lease would only have to be recalled at once.
-bool Leases::Closed(InodeId id, SessionId session) {
-  if (busy_.Contains(id)) return true;  // a truncation or the like is in progress: size and data disagree
-  if (const auto recalling = recalling_.find(id); recalling != recalling_.end() && recalling->second.written)
-    return true;
-  if (closed_.empty()) return false;
-  auto it = closed_.find(id);
-  if (it == closed_.end()) return false;
-  if (it->second.first == session) return false;
-  if (Now() < it->second.until) return true;
-  closed_.erase(it);
-  refused_.erase(id);  // the session with priority did not come back in time
-  return false;
+bool Leases::IsBeingFlushed(InodeId id) const {
+  const auto recalling = recalling_.find(id);
+  return recalling != recalling_.end() && recalling->second.written;
 }
+
+// Returns whether `session` may get no new lease on the inode right now: the file is changing, or it is another
+// session's turn. During a truncation or the like (`busy_`), size and data disagree.
+bool Leases::Closed(InodeId id, SessionId session) {
+  return busy_.Contains(id) || IsBeingFlushed(id) || queue_.Blocks(id, session);
+}
+
+Status Leases::AwaitOpening(View& view, SessionId session, InodeId id) {
+  if (asked_.contains({session, id})) return AwaitAnswer(view, {session, id});
+  const LeaseQueue::PlacePtr place = queue_.Join(view, id, session);
+  if (queue_.Blocks(id, session)) return view.Require([this, place] { return AwaitTurn(place); });
+  TRY(view.WaitWhileBusy(id));
+  return view.Require([this, id] {
+    return WaitIn([this, id] { return recalling_.contains(id) ? &recalling_.at(id).few_left : nullptr; });
+  });
+}
+
+Status Leases::AwaitAnswer(View& view, HolderAndInode lease) {
+  return view.Require([this, lease] {
+    return WaitIn([this, lease] { return asked_.contains(lease) ? &asked_.at(lease) : nullptr; });
+  });
+}
+
+// Waits once in the list that `find` returns, if any.
+Task<Status> Leases::WaitIn(std::function<WaitList*()> find) {
+  if (WaitList* list = stopping_ ? nullptr : find()) co_await list->Wait();
+  co_return Status();
+}
+
+Task<Status> Leases::AwaitTurn(LeaseQueue::PlacePtr place) {
+  queue_.BeginWait(*place);
+  if (!stopping_) co_await queue_.AwaitFront(place);
+  queue_.EndWait(*place, TimeToRestart());
+  co_return Status();
+}
+
+Duration Leases::TimeToRestart() const { return kRestartsWithin + sessions_.ReconnectJitter() / kJitterPerRestart; }
 
 void Leases::Grant(SessionId session, InodeId id, LeaseMode mode) {
   table_.Set(session, id, mode);
   if (mode == LeaseMode::kExclusive) watched_.erase(session);
-  if (const auto refused = refused_.find(id); refused != refused_.end() && refused->second == session)
-    refused_.erase(refused);
   if (table_.inodes() > kMaxInodes) Shrink();
-  auto it = closed_.find(id);
-  if (it == closed_.end() || it->second.first != session) return;
-  it->second.first = {};  // this session has had its turn
-  if (it->second.until != SteadyTime::max()) closed_.erase(it);
 }
 
 std::vector<Leases::Wanted> Leases::ConflictsOf(SessionId session, InodeId id, LeaseMode leave, uint64_t keep_below) {
@@ -191,6 +213,8 @@ Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseM
   const bool recalled = !asked_.empty() && asked_.contains({session, id});
   const LeaseMode held = InForce(session, id);
   const LeaseMode leave = insist && want == LeaseMode::kExclusive ? LeaseMode::kNone : LeaseMode::kShared;
+  if (insist && held < want && !recalled && Takes(session) && queue_.Blocks(id, session))
+    return Fail(AwaitOpening(view, session, id).error());
   if (leave == LeaseMode::kNone) {
     TRY(WaitIfCrowdIsAsked(view, id));
   }
@@ -204,8 +228,7 @@ Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseM
   }
   if (!Takes(session)) return LeaseMode::kNone;
   if (recalled || (held == LeaseMode::kNone && Closed(id, session))) {
-    if (insist && !recalled) refused_.try_emplace(id, session);
-    if (insist) return Fail(view.RetryAfter(kTryAgain).error());
+    if (insist) return Fail(AwaitOpening(view, session, id).error());
     return LeaseMode::kNone;
   }
   if (held >= want) return AsTold(session, id, held);
@@ -233,7 +256,7 @@ void Leases::NoteShared(InodeId id, SessionId changer) {
   const SteadyTime now = Now();
   if (shared_.size() >= prune_shared_at_) {
     std::erase_if(shared_, [now](const auto& entry) { return entry.second.since + kSharedLately < now; });
-    prune_shared_at_ = std::max(kManyClosed, 2 * shared_.size());
+    prune_shared_at_ = std::max(kManyShared, 2 * shared_.size());
   }
   if (IsSharedLately(id) && shared_.at(id).changer != changer) changer = {};
   shared_[id] = {now, changer};
@@ -320,7 +343,7 @@ Status Leases::Change(View& view, SessionId session, const std::vector<InodeChan
           {.session = holder.session, .inode = change.inode, .small = enough ? change.small : 0, .name = change.name});
     }
   }
-  // No session gets priority after the recall, since this one wants no lease.
+  // No session gets a lease by the operation's place in the queue, since this one wants none.
   if (!conflicts.empty()) return NeedRecall(view, SessionId(), std::move(conflicts));
   for (const InodeChange& change : changes) {
     if (change.keeps_paths) SetContention(change.inode, ContentionOf(change.inode).AfterChange(session));
@@ -429,7 +452,7 @@ Status Leases::Write(View& view, SessionId session, InodeId id, WriteKind kind) 
       conflicts.push_back({holder.session, id, LeaseMode::kNone});
   }
   if (conflicts.empty()) return {};
-  return view.Require([this, session, id, merges, wanted = std::move(conflicts)]() mutable -> Task<Status> {
+  return view.Require([this, session, id, merges, wanted = Queued(view, {}, std::move(conflicts))]() mutable -> Task<Status> {
     return RecallForWrite(session, id, merges, std::move(wanted));
   });
 }
@@ -448,7 +471,7 @@ Status Leases::Resize(View& view, SessionId session, InodeId id, std::optional<u
     return {};
   }
   if (!truncates_to) return NeedRecall(view, SessionId(), std::move(conflicts));
-  return view.Require([this, id, mine = Truncation(*truncates_to, session), wanted = std::move(conflicts)]() mutable {
+  return view.Require([this, id, mine = Truncation(*truncates_to, session), wanted = Queued(view, {}, std::move(conflicts))]() mutable {
     return RecallForTruncation(id, mine, std::move(wanted));
   });
 }
@@ -456,7 +479,7 @@ Status Leases::Resize(View& view, SessionId session, InodeId id, std::optional<u
 Task<Status> Leases::RecallForTruncation(InodeId id, Truncation truncation, std::vector<Wanted> wanted) {
   const auto entry = truncating_.emplace(HolderAndInode(truncation.second, id), truncation);
   WakeWaiters(entry->first);
-  Status recalled = co_await Recall(SessionId(), std::move(wanted));
+  Status recalled = co_await Recall(std::move(wanted));
   truncating_.erase(entry);
   co_return recalled;
 }
@@ -482,48 +505,45 @@ Task<Status> Leases::RecallForWrite(SessionId session, InodeId id, bool merges, 
   const auto entry = writing_.emplace(session, id);
   if (merges) merging_.emplace(session, id);
   WakeWaiters({session, id});
-  Status recalled = co_await Recall(SessionId(), std::move(wanted));
+  Status recalled = co_await Recall(std::move(wanted));
   writing_.erase(entry);
   if (merges) merging_.erase(merging_.find({session, id}));
   co_return recalled;
 }
 
 Status Leases::NeedRecall(View& view, SessionId waiting, std::vector<Wanted> wanted) {
-  return view.Require([this, waiting, wanted = std::move(wanted)]() mutable -> Task<Status> {
-    return Recall(waiting, std::move(wanted));
-  });
+  return view.Require(
+      [this, queued = Queued(view, waiting, std::move(wanted))]() mutable { return Recall(std::move(queued)); });
+}
+
+// Gives the operation a place in the queue of each inode. The session `waiting`, if any, may get a lease by it.
+std::vector<Leases::Wanted> Leases::Queued(View& view, SessionId waiting, std::vector<Wanted> wanted) {
+  for (Wanted& one : wanted) one.place = queue_.Join(view, one.inode, waiting);
+  return wanted;
 }
 
 // ---- recalling ----
 
-// Recalls the leases, and returns when no holder has more than `wanted` allows. The session `waiting` may then get
-// priority for a new lease. Has no timeout; the caller must bound the wait.
-Task<Status> Leases::Recall(SessionId waiting, std::vector<Wanted> wanted) {
-  for (const Wanted& one : wanted) {
-    Closing& closing = closed_[one.inode];
-    const auto refused = refused_.find(one.inode);
-    if (closing.until != SteadyTime::max() || !closing.first)
-      closing.first = refused == refused_.end() ? waiting : refused->second;
-  }
+// Recalls the leases, and returns when no holder has more than `wanted` allows. Has no timeout; the caller must bound
+// the wait.
+Task<Status> Leases::Recall(std::vector<Wanted> wanted) {
   AskFor(wanted);
   // Wait for each inode separately, so that a slow holder of one does not block new leases on the others.
   std::map<InodeId, std::vector<Wanted>> by_inode;
   for (const Wanted& one : wanted) by_inode[one.inode].push_back(one);
   TaskGroup group(env_.loop);
-  for (auto& [id, holders] : by_inode) group.Spawn(AwaitHolders(waiting, std::move(holders)));
+  for (auto& [id, holders] : by_inode) group.Spawn(AwaitHolders(std::move(holders)));
   co_await group.Join();
   if (stopping_) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
-  if (closed_.size() > kManyClosed)
-    std::erase_if(closed_, [now = Now()](const auto& entry) { return entry.second.until < now; });
   co_return Status();
 }
 
 // Waits until the given holders of one inode have answered. Waits for one at a time, so the others' answers don't wake
 // this task.
-Task<void> Leases::AwaitHolders(SessionId waiting, std::vector<Wanted> wanted) {
+Task<void> Leases::AwaitHolders(std::vector<Wanted> wanted) {
   const InodeId id = wanted.front().inode;
-  closed_[id].until = SteadyTime::max();
-  ++closed_[id].recalls;
+  const LeaseQueue::PlacePtr place = wanted.front().place;
+  queue_.BeginWait(*place);
   while (!wanted.empty() && !stopping_) {
     if (!Holds(wanted.back()) || IsSpared(wanted.back())) {
       wanted.pop_back();
@@ -534,28 +554,18 @@ Task<void> Leases::AwaitHolders(SessionId waiting, std::vector<Wanted> wanted) {
       AskFor(wanted);  // an earlier recall left the holder more than this one allows
     }
   }
-  Closing& closing = closed_[id];
-  if (!closing.first) closing.first = waiting;
-  if (--closing.recalls == 0) closing.until = Now() + kOthersFirst + sessions_.ReconnectJitter() / kJitterPerHeadStart;
+  queue_.EndWait(*place, TimeToRestart());
 }
 
 // If many recalls of the inode are running, restarts the operation when only a few are left. Otherwise thousands of
 // waiting operations would each list thousands of holders. Does not wait for the last few, since the caller may be one
 // of them.
 Status Leases::WaitIfCrowdIsAsked(View& view, InodeId id) {
-  const auto recalling = recalling_.find(id);
-  if (recalling == recalling_.end() || recalling->second.holders <= kFewAsked) return {};
-  return view.Require([this, id] { return AwaitFewAsked(id); });
-}
-
-Task<Status> Leases::AwaitFewAsked(InodeId id) {
-  if (stopping_) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
-  const auto recalling = recalling_.find(id);
-  if (recalling != recalling_.end() && recalling->second.holders > kFewAsked) {
-    WaitList& few_left = recalling->second.few_left;
-    co_await few_left.Wait();
-  }
-  co_return Status();
+  const auto crowded = [this, id]() -> WaitList* {
+    const auto recalling = recalling_.find(id);
+    return recalling != recalling_.end() && recalling->second.holders > kFewAsked ? &recalling->second.few_left : nullptr;
+  };
+  return crowded() ? view.Require([this, crowded] { return WaitIn(crowded); }) : Status();
 }
 
 // Starts the recalls, with one message per session. Skips the leases that are already being recalled.
@@ -565,6 +575,7 @@ void Leases::AskFor(const std::vector<Wanted>& wanted) {
   for (const Wanted& one : wanted) {
     if (!Holds(one) || !asked_.try_emplace({one.session, one.inode}, env_.loop).second) continue;
     ++recalling_.try_emplace(one.inode, env_.loop).first->second.holders;
+    queue_.Wake(one.inode, one.session);  // its client will ignore a lease that it has asked for until now
     const auto [place, first] = places.try_emplace(one.session, messages.size());
     if (first) messages.emplace_back();
     messages[place->second].push_back(one);
@@ -652,7 +663,7 @@ void Leases::EndAsking(HolderAndInode lease) {
       shared != shared_.end() && shared->second.changer == lease.first) {
     const SteadyTime now = Now();
     const Duration took = now - shared->second.since;
-    shared->second.changer_waits_until = now + std::max(kOthersFirst, kPausePerRecall * took);
+    shared->second.changer_waits_until = now + std::max(kShortestPause, kPausePerRecall * took);
   }
   const auto recalling = recalling_.find(lease.second);
   if (--recalling->second.holders <= kFewAsked) recalling->second.few_left.WakeAll();
@@ -704,7 +715,6 @@ void Leases::Connected(SessionId session, Connection& connection) {
 
 void Leases::SessionEnded(SessionId session) {
   left_.erase(session);
-  std::erase_if(refused_, [session](const auto& entry) { return entry.second == session; });
   table_.DropSession(session);
   claimed_.erase(claimed_.lower_bound({session, InodeId()}), claimed_.upper_bound({session, InodeId(UINT64_MAX)}));
   for (auto it = asked_.lower_bound({session, InodeId()}); it != asked_.end() && it->first.first == session;)

@@ -15,6 +15,7 @@
 #include "common/base/metrics.h"
 #include "common/base/result.h"
 #include "metaserver/sessions/contention.h"
+#include "metaserver/sessions/lease_queue.h"
 #include "metaserver/sessions/lease_table.h"
 #include "metaserver/sessions/small_changes.h"
 #include "metaserver/txn/applier.h"
@@ -57,8 +58,8 @@ enum class WriteKind {
 //
 // An operation names the inodes that it reports to its client (Tell) and those that it changes (Change). If other
 // clients hold conflicting leases, they are recalled, and the operation restarts when the holders have answered. The
-// namespace thread never blocks. The requests that a holder needs to give up a lease (write, allocate, commit) don't
-// wait for other leases.
+// namespace thread never blocks. Waiting operations are served in order (LeaseQueue). The requests that a holder needs
+// to give up a lease (write, allocate, commit) don't wait for other leases.
 //
 // The exclusive holder of a directory may create and remove names ahead of the metaserver (Caller.early), but only
 // within kNamesTerm of last hearing from it. So a silent holder keeps others from reading the names for no longer than
@@ -214,13 +215,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
     bool spares_merge = false;  // the same, but only if that write is a WriteKind::kMerge
     // The truncation that needs the recall, if any. It does not wait for a holder whose lesser one delays the answer.
     std::optional<Truncation> truncation{};
-  };
-  // Blocks new leases on an inode until `until`, which is the maximum time while recalls are running. Only `first`, the
-  // session that has waited longest, is exempt.
-  struct Closing {
-    SteadyTime until{};
-    SessionId first;
-    size_t recalls = 0;  // recalls that are waiting for the inode's holders
+    LeaseQueue::PlacePtr place{};  // of the operation that waits for the recall, if any
   };
   // An inode for which clients have recently competed.
   struct Sharing {
@@ -246,7 +241,15 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   void Orphaned(InodeId id, bool keeps_none);
   bool Takes(SessionId session) const;
   bool IsMount(SessionId session) const;
+  bool IsBeingFlushed(InodeId id) const;
   bool Closed(InodeId id, SessionId session);
+  // These restart the operation after a wait, and so always fail. AwaitOpening waits for whatever keeps the session
+  // from getting a lease, and AwaitAnswer for the end of a recall.
+  Status AwaitOpening(View& view, SessionId session, InodeId id);
+  Status AwaitAnswer(View& view, HolderAndInode lease);
+  Task<Status> WaitIn(std::function<WaitList*()> find);
+  Task<Status> AwaitTurn(LeaseQueue::PlacePtr place);
+  Duration TimeToRestart() const;
   // Upgrades the session's lease to exclusive, if no other client holds one or has just competed for the inode. Returns
   // whether it did.
   bool TakeAlone(SessionId session, InodeId id);
@@ -257,16 +260,16 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // Asks the client whether it still uses the file. Fails with kTextBusy if so, and otherwise forgets the use.
   Task<Status> AskUser(InodeId id, FileUse use, FileUsers::User user, ErrorCode refusal);
   Status NeedRecall(View& view, SessionId waiting, std::vector<Wanted> wanted);
-  Task<Status> Recall(SessionId waiting, std::vector<Wanted> wanted);
+  std::vector<Wanted> Queued(View& view, SessionId waiting, std::vector<Wanted> wanted);
+  Task<Status> Recall(std::vector<Wanted> wanted);
   Status Resize(View& view, SessionId session, InodeId id, std::optional<uint64_t> truncates_to);
   Task<Status> RecallForTruncation(InodeId id, Truncation truncation, std::vector<Wanted> wanted);
   Task<Status> RecallForWrite(SessionId session, InodeId id, bool merges, std::vector<Wanted> wanted);
   bool IsSpared(const Wanted& wanted) const;
   // Wakes those who wait for the recall of this lease, if any, so that they check IsSpared again.
   void WakeWaiters(HolderAndInode lease);
-  Task<void> AwaitHolders(SessionId waiting, std::vector<Wanted> wanted);
+  Task<void> AwaitHolders(std::vector<Wanted> wanted);
   Status WaitIfCrowdIsAsked(View& view, InodeId id);
-  Task<Status> AwaitFewAsked(InodeId id);
   void EndAsking(HolderAndInode lease);
   void AskFor(const std::vector<Wanted>& wanted);
   Task<void> Ask(SessionId session, std::vector<Wanted> wanted);
@@ -292,6 +295,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   HandIn& hand_in_;
   ChunkHooks* chunks_ = nullptr;
   LeaseTable table_;
+  LeaseQueue queue_;
   std::function<void(SessionId, InodeId, LeaseMode)> on_returned_;
   // When a name change last conflicted with other clients' leases, per directory. Indexed by inode modulo the size, so
   // directories share entries.
@@ -310,10 +314,6 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   std::multiset<HolderAndInode> writing_, merging_;
   std::multimap<HolderAndInode, Truncation> truncating_;  // the truncations that are waiting for such recalls
   std::set<HolderAndInode> delayed_;                      // the running recalls whose holders have sent DELAY_RECALL
-  std::unordered_map<InodeId, Closing> closed_;
-  // For each inode, the first session that was refused a lease because others had priority. It goes first after the
-  // next recall; otherwise two busy clients could starve it.
-  std::unordered_map<InodeId, SessionId> refused_;
   std::unordered_map<InodeId, Sharing> shared_;
   size_t prune_shared_at_ = 0;
   // The sessions whose connection has closed, as when a process exits, and when it closed. Erased when they reconnect.

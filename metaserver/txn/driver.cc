@@ -202,6 +202,7 @@ bool Driver::TryCall(Execution& x, Needs* needs) {
   const int64_t now = recipe ? recipe->now_ns() : caller.early() ? caller.now_ns() : WallClock();
   View view(sources_, &caller, now, recipe || IsAnsweredEarly(caller), recipe);
   view.read_failed_ = x.read_failed;
+  view.tickets_ = &x.tickets;
   x.status = Attempt(x.applicant, view, [&x](View& attempt) { return x.call->Run(attempt); });
   if (view.abandoned_) {
     *needs = std::move(view.needs_);
@@ -414,6 +415,7 @@ CommitLevel Driver::LevelOf(const Execution& x) const {
 }
 
 void Driver::Answer(std::unique_ptr<Execution> x) {
+  x->tickets.clear();
   turns_.Over(x->caller(), x->status);
   Finish(x->operation->stats, x->start, x->status.has_value());
   counter_->Count(x->applicant.method, x->caller(), x->call->subject(), std::chrono::steady_clock::now() - x->start);
@@ -453,11 +455,12 @@ Task<Result<TxnId>> Driver::ExecuteAs(Origin origin, const pb::Caller* caller, F
   const Applicant applicant{origin};
   TxnId txn;
   bool durable = level == CommitLevel::kDurable, read_failed = false;
-  while (true) {
+  for (Tickets tickets;;) {
     Needs needs;
     {
       View view(sources_, caller, WallClock(), IsAnsweredEarly(*caller), nullptr);
       view.read_failed_ = read_failed;
+      view.tickets_ = &tickets;
       if (origin == Origin::kInternal) view.ActFor(nullptr);
       Status status = Attempt(applicant, view, run);
       if (!view.abandoned_) {

@@ -186,6 +186,7 @@ class Driver final : public Component {
     bool replayed = false;    // the request is a retry, and `serialized` is the saved reply
     std::string serialized;   // the serialized reply, if it was needed for saving or was found saved
     Status status;
+    Tickets tickets;
     TxnId txn;  // the transaction that must be committed before the reply is sent
     bool durable = false;
     bool read_failed = false;  // fetching an optional record failed, so run without it (View::GetOptional)

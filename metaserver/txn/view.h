@@ -32,6 +32,9 @@ class SessionTable;
 // driver off the operation; when it fails the operation fails with its error, else the operation starts again.
 using Prerequisite = std::move_only_function<Task<Status>()>;
 
+// What an operation holds for each inode from one attempt to the next, until it ends (LeaseQueue).
+using Tickets = std::unordered_map<InodeId, std::shared_ptr<void>>;
+
 // What an abandoned attempt waits for. A plain value.
 struct Needs {
   std::vector<ColdKey> cold;
@@ -203,6 +206,7 @@ class View {
   Status Require(Prerequisite task);
   // The operation starts again after `delay`, unless its deadline comes first.
   Status RetryAfter(Duration delay);
+  std::shared_ptr<void>& TicketFor(InodeId id) { return (*tickets_)[id]; }
 
   // ---- effects in memory ----
   // Runs at the instant when the batch was submitted, with its number (0 when nothing was changed).
@@ -269,6 +273,7 @@ class View {
   bool durable_ = false;
   bool leave_caches_ = false;
   Needs needs_;
+  Tickets* tickets_ = nullptr;  // set by the driver
   std::vector<RecordChange> changes_;
   std::unordered_map<Key, size_t, KeyHash> places_;  // in `changes_`, once those are many
   std::vector<std::move_only_function<void(TxnId)>> effects_;
