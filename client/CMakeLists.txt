@@ -16,6 +16,7 @@ add_library(shoal_client STATIC
   disk_cache/segment_file.cc
   sync/fsync.cc sync/loss_check.cc sync/mapped_stores.cc sync/own_sync.cc sync/recall_sync.cc sync/sync_all.cc
   cache/metadata_prefetcher.cc cache/early.cc cache/early_calls.cc cache/early_files.cc cache/early_xattrs.cc cache/lease_keeper.cc cache/lock_table.cc
+  cache/lease_turns.cc
   cache/locks.cc cache/name_changes.cc cache/open_files.cc cache/pending_invalidations.cc
   cache/known_listing.cc cache/listings.cc cache/file_prefetcher.cc cache/spare_chunks.cc
   ops/attr_ops.cc ops/cluster.cc ops/copy_range.cc ops/files.cc ops/names.cc ops/ranges.cc ops/session_events.cc

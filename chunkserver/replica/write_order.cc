@@ -57,11 +57,15 @@ bool WriteOrder::IsOutdated(const WriteTicket& ticket) const {
 void WriteOrder::Remember(const WriteTicket& ticket, uint64_t number) {
   auto it = std::find_if(memory_.begin(), memory_.end(), [&](const Memory& m) { return m.session == ticket.session; });
   if (it == memory_.end()) {
-    if (memory_.size() == kMaxSessions) memory_.pop_back();
+    if (memory_.size() == kMaxLeases) {
+      RaiseFence(memory_.back().lease);
+      memory_.pop_back();
+    }
     memory_.push_front({ticket.session, ticket.lease, {}});
   } else {
     memory_.splice(memory_.begin(), memory_, it);
   }
+  if (memory_.size() > kMaxSessions) std::next(memory_.begin(), kMaxSessions)->writes = {};
   Memory& memory = memory_.front();
   memory.lease = std::max(memory.lease, ticket.lease);
   if (memory.writes.size() == kMaxRemembered) memory.writes.erase(memory.writes.begin());

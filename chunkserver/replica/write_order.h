@@ -42,7 +42,8 @@ struct WriteTicket {
 class WriteOrder {
  public:
   static constexpr size_t kMaxWaiting = 1024;   // writes that came before their predecessors
-  static constexpr size_t kMaxSessions = 16;    // remembered
+  static constexpr size_t kMaxSessions = 16;    // whose writes are remembered
+  static constexpr size_t kMaxLeases = 1024;    // sessions whose newest lease is remembered
   static constexpr size_t kMaxRemembered = 64;  // writes of each
 
   // A replica that was found on the disk: what has been applied is not known, and writes are refused until StartAt.

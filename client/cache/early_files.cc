@@ -69,7 +69,7 @@ std::optional<Opened> AsyncOperations::Open(const Cred& cred, InodeId inode, int
   const bool writes = (flags & O_ACCMODE) != O_RDONLY;
   const Attr* known = (flags & O_TRUNC) || core_.stopping ? nullptr : core_.leases.Find(inode);
   // A mount needs only the permissions of a directory that it opens, and a path lease is recalled if it is removed.
-  if (!known && flags == (O_RDONLY | O_DIRECTORY) && !core_.stopping && core_.journal)
+  if (!known && flags == (O_RDONLY | O_DIRECTORY) && !core_.stopping && core_.IsMount())
     known = core_.leases.FindPath(inode);
   const bool directory = known && S_ISDIR(known->mode) && !writes;
   if (!known || !(S_ISREG(known->mode) || directory) || known->nlink == 0) return std::nullopt;

@@ -18,16 +18,8 @@ constexpr int kDropRounds = 100;
 // wait. The wait is limited, because the invalidation may be blocked by a read that the mount has not received.
 constexpr int kFirstRoundWithoutReads = 2, kLastRoundWithoutReads = 9;
 constexpr Duration kReadsHeldBack = 250ms;
-// A recall waits for a client that keeps writing: for kShortTurn, or if another writer asks, for kTurnPerRecall times
-// the duration of the last recall, up to kLongestTurn. It ends sooner if the writer pauses for a tenth of that time.
-constexpr Duration kShortTurn = 10ms, kLongestTurn = 100ms;
-constexpr int kTurnPerRecall = 3, kPausesInTurn = 10;
-constexpr Duration kLeaseComes = 50ms;  // a lock waits no longer for the lease that is fetched with it
-constexpr size_t kMaxContended = 10'000;
+constexpr Duration kLeaseComes = 50ms;       // a lock waits no longer for the lease that is fetched with it
 constexpr uint64_t kLargestPage = 64 << 10;  // the largest page size that a kernel may use
-
-// A mount opens its first session before it has caches, so this goes by its journal.
-bool IsMount(const Core& core) { return core.journal != nullptr; }
 
 // Returns whether the error means that the file no longer exists for this client, so that no retry can succeed.
 bool IsGone(ErrorCode code) {
@@ -53,6 +45,10 @@ bool LeaseKeeper::MayGather(const InodeState& state, bool mapped, uint64_t offse
   if (mapped) return core_.WritesBack(state.inode) && !state.lease.DelaysPages();
   const uint64_t from = core_.leases.AppendsFrom(state.inode);
   return from != 0 && offset >= from;
+}
+
+bool LeaseKeeper::MayGatherRange(const InodeState& state, uint64_t offset, uint64_t length) const {
+  return !state.lease.IsDiscarding() && !state.HoldsBack() && core_.leases.RangesCover(state.inode, offset, length);
 }
 
 // ---- acquiring leases ----
@@ -95,6 +91,29 @@ Task<Status> LeaseKeeper::AcquireForWrite(StatePtr state, uint64_t offset, uint6
   co_return acquired;
 }
 
+// A range lease must not come to cover older writes or pages, which may lie in other clients' ranges.
+bool LeaseKeeper::MayTakeRanges(const InodeState& state) const {
+  if (state.lease.expected_change() != 0 || (caches_ && invalidations_->Find(state.inode))) return false;
+  return core_.leases.HasRanges(state.inode) || state.IsClean();
+}
+
+Task<Status> LeaseKeeper::AskForWrite(StatePtr state, FileLease::Range write, bool appends, SteadyTime until) {
+  state->lease.AddWaiting(write);
+  Status step;
+  const bool waits = state->lease.IsDiscarding() || state->fencing || core_.WritesBack(state->inode);
+  if (waits || !state->lease.BeginWriteRequest()) {
+    step = co_await Core::AwaitWrites(state, until);
+  } else {
+    std::optional<ByteRanges> ranges;
+    if (MayTakeRanges(*state)) ranges = state->range_plan.Ask(write.first, write.second);
+    step = co_await Ask(state, LeaseMode::kExclusive, appends, ranges);
+    state->lease.EndWriteRequest();
+    state->progress.WakeAll();
+  }
+  state->lease.RemoveWaiting(write);
+  co_return step;
+}
+
 // Waits until pages of a memory mapping may be written. The wait also ends when a recall starts writing the file back:
 // the pages are then written under the recalled lease, and the client that caused the recall is waiting for them.
 Task<Status> LeaseKeeper::AcquireForMapping(StatePtr state) {
@@ -125,21 +144,41 @@ Task<void> LeaseKeeper::AskInto(StatePtr state, LeaseMode mode, bool appends,
   state->progress.WakeAll();
 }
 
-Task<Status> LeaseKeeper::Ask(StatePtr state, LeaseMode mode, bool appends) {
+Task<Status> LeaseKeeper::Ask(StatePtr state, LeaseMode mode, bool appends, std::optional<ByteRanges> ranges) {
   if (mode == LeaseMode::kShared && core_.IsVirtual(state->inode)) co_return co_await core_.Refresh(state);
   pb::AcquireLeaseRequest request;
   request.set_inode(state->inode.value);
   request.set_exclusive(mode == LeaseMode::kExclusive);
   request.set_append(appends);
+  if (ranges) {
+    pb::AcquireLeaseRequest::Ranges& asked = *request.mutable_ranges();
+    asked.set_offset(ranges->offset);
+    asked.set_length(ranges->length);
+    asked.set_stride(ranges->stride);
+    asked.set_count(ranges->count);
+    asked.set_adds(core_.leases.HasRanges(state->inode));
+  }
   const uint64_t since = core_.leases.Now();
   Result<pb::AcquireLeaseResponse> response =
       co_await core_.session.Call<pb::AcquireLeaseResponse>(pb::ACQUIRE_LEASE, request, state->cred, CallKind::kRead);
   if (!response) co_return Fail(std::move(response).error());
   const Attr attr = core_.Seen(response->attr(), since);
   if (response->append()) core_.leases.TakeAppends(state->inode, response->attr().size(), since);
+  if (ranges && response->ranges() > 0) {
+    ranges->count = std::min(ranges->count, response->ranges());
+    core_.leases.TakeRanges(state->attr, *ranges, since);
+  }
+  if (core_.leases.MayBuffer(state->inode)) state->lease.SetRanged(core_.leases.HasRanges(state->inode));
   if (attr.leased && state->IsClean() && response->extents_size() > 0)
     opens_.TakeLocation(*state, response->extents(0));
   co_return Status{};
+}
+
+Task<void> LeaseKeeper::BeginLockedTurn(StatePtr state) {
+  if (!turns_.Locked(*state)) co_return;
+  const auto asked = std::make_shared<std::optional<Status>>();
+  core_.tasks.Spawn(AskInto(state, LeaseMode::kExclusive, false, asked));
+  co_await core_.AwaitProgress(state, Core::Now() + kLeaseComes, [&asked] { return asked->has_value(); });
 }
 
 // ---- giving up leases ----
@@ -172,7 +211,7 @@ Task<void> LeaseKeeper::AnswerRecall(std::shared_ptr<Request> request) {
 }
 
 bool LeaseKeeper::Disown(InodeId inode) {
-  return IsMount(core_) && !(caches_ && caches_->Knows(inode)) && core_.lookups.Disown(inode);
+  return core_.IsMount() && !(caches_ && caches_->Knows(inode)) && core_.lookups.Disown(inode);
 }
 
 void LeaseKeeper::HearRemoved(InodeId file) {
@@ -199,7 +238,7 @@ Task<void> LeaseKeeper::SuspendUnasked(InodeId file) {
 
 bool LeaseKeeper::ConfirmHandBack(InodeId file) {
   const auto held = core_.leases.held().find(file);
-  if (!core_.leases.IsSuspended(file) || held->second.for_appends || core_.ending.IsInRecall(file)) return false;
+  if (!core_.leases.IsSuspended(file) || held->second.for_writers || core_.ending.IsInRecall(file)) return false;
   core_.leases.Suspend(file, {});
   return true;
 }
@@ -258,11 +297,7 @@ Task<bool> LeaseKeeper::GiveUp(InodeId inode, bool keep_shared, uint64_t keep_be
     keep_shared &= !drops_all;
     if (drops_all) keep_below = 0;
   }
-  co_await FinishLockedTurn(inode);
-  if (const auto last = contended_.extract(inode)) {
-    const Duration turn = std::clamp(kTurnPerRecall * last.mapped(), kShortTurn, kLongestTurn);
-    co_await FinishTurn(inode, keep_shared ? kShortTurn : turn);
-  }
+  co_await turns_.Finish(inode, keep_shared);
   if (core_.Find(inode)) co_await WriteOutFirst(inode);
   const bool kept = co_await WriteBackAndDrop(inode, keep_shared, keep_below);
   co_await locks_.Return(inode);
@@ -281,56 +316,8 @@ Task<void> LeaseKeeper::WriteOutFirst(InodeId inode) {
   // Nothing may suspend between this and the end of the right to write, or the next append could begin.
   if (caches_ && MayGather(*state, false, UINT64_MAX)) co_await caches_->FinishAppend(inode);
   if (core_.leases.ModeOf(inode) != LeaseMode::kShared) co_return;
-  core_.leases.EndAppends(inode);
+  core_.leases.EndWrites(inode);
   if (!state->IsClean()) co_await writer_.Drain(state);
-}
-
-// Delays a recall for up to `turn` while this client keeps writing the file. Otherwise clients that all write
-// constantly would pass the lease on after every single write.
-Task<void> LeaseKeeper::FinishTurn(InodeId inode, Duration turn) {
-  const StatePtr state = core_.Find(inode);
-  const SteadyTime end = Core::Now() + turn;
-  while (state && core_.leases.MayBuffer(inode) && Core::Now() < end && !core_.stopping) {
-    const uint64_t epoch = state->data_epoch;
-    co_await core_.loop.Sleep(turn / kPausesInTurn);
-    if (state->data_epoch == epoch) break;
-  }
-}
-
-Task<void> LeaseKeeper::AwaitProgress(StatePtr state, Duration limit, std::function<bool()> is_over) {
-  const SteadyTime until = Core::Now() + limit;
-  const auto alarm = core_.loop.RunAfter(limit, [&state] { state->progress.WakeAll(); });
-  while (!is_over() && !core_.stopping && Core::Now() < until) co_await state->progress.Wait();
-}
-
-Task<void> LeaseKeeper::BeginLockedTurn(StatePtr state) {
-  if (turns_.size() >= kMaxContended) turns_.clear();
-  LockedTurn& turn = turns_[state->inode];
-  const bool fetches = turn.wrote && !core_.leases.MayBuffer(state->inode) && core_.may_write && !core_.stopping;
-  turn = {.epoch = state->data_epoch, .keeps_lease = fetches};
-  if (!fetches) co_return;
-  const auto asked = std::make_shared<std::optional<Status>>();
-  core_.tasks.Spawn(AskInto(state, LeaseMode::kExclusive, false, asked));
-  co_await AwaitProgress(state, kLeaseComes, [&asked] { return asked->has_value(); });
-}
-
-void LeaseKeeper::EndLockedTurn(InodeId file) {
-  const auto turn = turns_.find(file);
-  if (turn == turns_.end() || turn->second.wrote) return;
-  const StatePtr state = core_.Find(file);
-  if (state && state->data_epoch != turn->second.epoch) turn->second = {.wrote = true};
-  else turns_.erase(turn);
-  if (state) state->progress.WakeAll();
-}
-
-// Delays a recall for up to kShortTurn while a program holds the lock. Those who wait for the lock would otherwise
-// take the lease away between that program's read and its write.
-Task<void> LeaseKeeper::FinishLockedTurn(InodeId file) {
-  const auto is_over = [this, file] {
-    const auto turn = turns_.find(file);
-    return turn == turns_.end() || !turn->second.keeps_lease || !core_.leases.MayBuffer(file);
-  };
-  if (const StatePtr state = core_.Find(file); state && !is_over()) co_await AwaitProgress(state, kShortTurn, is_over);
 }
 
 Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64_t keep_below) {
@@ -366,7 +353,7 @@ Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64
   if (held.mode == LeaseMode::kShared && drop && state->IsClean()) state->lease.TreatPages(FileLease::Pages::kHeld);
   // Invalidating the kernel's pages may wait for reads, so reads must be answered during this recall. But if the lease
   // was already gone or allowed only appends, the cached size may be stale. Then refresh the attributes first.
-  if (!was_held || held.for_appends) {
+  if (!was_held || held.for_writers) {
     ServeReads(inode, false);
     if (drop && !held.directory && state->opens.count() > 0) (void)co_await core_.Refresh(state);
     ServeReads(inode, drop);
@@ -386,12 +373,13 @@ Task<bool> LeaseKeeper::WriteBackAndDrop(InodeId inode, bool keep_shared, uint64
   if (!keep_shared) {
     const bool waited = co_await recall_sync_.BeforeGivingUp(state);
     if (waited) co_await FlushAndDrop(state, false, held.directory);
+  }
+  if (!keep_shared || state->lease.ranged()) {  // other clients may write the file, or have been writing it
     state->locations.Clear();
     state->synced.clear();
     if (!keeps_start) ++state->data_epoch;
   }
-  if (contended_.size() >= kMaxContended) contended_.clear();
-  if (!state->lease.waiting().empty()) contended_[inode] = Core::Now() - began;
+  if (!state->lease.waiting().empty()) turns_.Interrupted(inode, Core::Now() - began);
   core_.ending.Advance(inode, LeaseEvent::kWrittenBack);
   state->lease.EndRecall();
   state->progress.WakeAll();
@@ -522,11 +510,13 @@ void LeaseKeeper::FillOpen(pb::OpenSessionRequest& request) {
   core_.snapshot_leases.EndAll();
   core_.leases.Reconnected();
   request.set_leases(true);
-  request.set_keeps_removed(IsMount(core_));
+  request.set_keeps_removed(core_.IsMount());
   for (const InodeId file : caches_ ? caches_->KnownFiles() : std::vector<InodeId>()) request.add_known(file.value);
-  const auto claim = [&request](InodeId inode, LeaseMode mode) {
-    if (mode == LeaseMode::kExclusive) request.add_exclusive(inode.value);
-    else request.add_shared(inode.value);
+  const auto claim = [&](InodeId inode, LeaseMode mode) {
+    if (mode != LeaseMode::kExclusive) return request.add_shared(inode.value);
+    request.add_exclusive(inode.value);
+    const StatePtr state = core_.Find(inode);
+    if (core_.leases.HasRanges(inode) || (state && state->lease.ranged())) request.add_ranged(inode.value);
   };
   for (const auto& [inode, held] : core_.leases.held()) claim(inode, held.claim());
   for (const auto& [inode, mode] : core_.ending.Claims()) {

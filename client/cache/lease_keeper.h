@@ -1,12 +1,11 @@
 // LeaseKeeper: acquires the client's leases, and gives them up when the metaserver recalls them.
 #pragma once
 
-#include <functional>
 #include <memory>
 #include <optional>
-#include <unordered_map>
 #include <vector>
 
+#include "client/cache/lease_turns.h"
 #include "client/cache/locks.h"
 #include "client/cache/open_files.h"
 #include "client/cache/pending_invalidations.h"
@@ -33,6 +32,7 @@ class LeaseKeeper {
         opens_(opens),
         locks_(locks),
         recall_sync_(recall_sync),
+        turns_(core),
         given_up_(core.loop) {}
 
   // Sets the interface to a mount's kernel caches, or null if nothing is cached outside the engine. `caches` must
@@ -52,10 +52,14 @@ class LeaseKeeper {
   // `appends` is set, a lease that allows only appends will do in place of the exclusive one.
   Task<Status> Acquire(StatePtr state, LeaseMode mode, bool appends = false);
   Task<Status> AcquireForWrite(StatePtr state, uint64_t offset, uint64_t length, bool appends = false);
+  // Takes one step towards a lease for a write at a fixed offset, for which a range lease will do too. The caller must
+  // check MayGather and MayGatherRange again. Overdue writes fail the call from `until` on.
+  Task<Status> AskForWrite(StatePtr state, FileLease::Range write, bool appends, SteadyTime until);
   Task<Status> AcquireForMapping(StatePtr state);
   // Returns whether the client may buffer writes from `offset` on, which requires that no other client caches those
   // bytes. `mapped` says that the writes are pages of a memory mapping.
   bool MayGather(const InodeState& state, bool mapped, uint64_t offset = 0) const;
+  bool MayGatherRange(const InodeState& state, uint64_t offset, uint64_t length) const;
 
   // Suspends the lease on a closed file in the background, and tells the metaserver. Call it when another client will
   // probably use the file next, so that it need not wait for a recall.
@@ -63,7 +67,7 @@ class LeaseKeeper {
   // Call when the client has got an exclusive lock on all of a file. If it wrote the file under its last such lock,
   // this gets the exclusive lease at once, and keeps it until EndLockedTurn. Waits only briefly, and never fails.
   Task<void> BeginLockedTurn(StatePtr state);
-  void EndLockedTurn(InodeId file);
+  void EndLockedTurn(InodeId file) { turns_.Unlocked(file); }
 
   // ---- events of the session ----
   // Return whether the metaserver may be told now that the kernel does not know the inode, or that the file's lease is
@@ -89,7 +93,8 @@ class LeaseKeeper {
   void EndInheriting();
 
  private:
-  Task<Status> Ask(StatePtr state, LeaseMode mode, bool appends = false);
+  Task<Status> Ask(StatePtr state, LeaseMode mode, bool appends = false, std::optional<ByteRanges> ranges = {});
+  bool MayTakeRanges(const InodeState& state) const;
   Task<void> AskInto(StatePtr state, LeaseMode mode, bool appends, std::shared_ptr<std::optional<Status>> answer);
   Task<void> AskForMapping(StatePtr state);
   Task<void> AnswerRecall(std::shared_ptr<Request> request);
@@ -107,9 +112,6 @@ class LeaseKeeper {
   Task<void> Suspend(InodeId inode, std::string name);
   Task<void> SuspendUnasked(InodeId file);
   void HearRemoved(InodeId file);
-  Task<void> FinishTurn(InodeId inode, Duration turn);
-  Task<void> FinishLockedTurn(InodeId file);
-  Task<void> AwaitProgress(StatePtr state, Duration limit, std::function<bool()> is_over);
   Task<void> FlushAndDrop(StatePtr state, bool drop, bool directory);
   void ServeReads(InodeId inode, bool serve) {
     core_.ending.Advance(inode, serve ? LeaseEvent::kResumeReads : LeaseEvent::kStopReads);
@@ -124,18 +126,8 @@ class LeaseKeeper {
   RecallSync& recall_sync_;
   Caches* caches_ = nullptr;
   std::optional<PendingInvalidations> invalidations_;  // present only if caches_ is not null
+  LeaseTurns turns_;
   WaitList given_up_;
-  // Files on which a write was waiting for the lease when the last recall ended, with how long that recall took. Their
-  // next recall is delayed.
-  std::unordered_map<InodeId, Duration> contended_;
-  // The time for which a program holds an exclusive lock on all of a file.
-  struct LockedTurn {
-    uint64_t epoch = 0;        // InodeState::data_epoch at its start
-    bool keeps_lease = false;  // the lease was fetched for it, and it has not ended
-    bool wrote = false;        // it has ended, and the file was written during it
-  };
-  // Each file's current turn, or its last one if that wrote.
-  std::unordered_map<InodeId, LockedTurn> turns_;
   std::vector<PendingInvalidations::One> inherited_lost_;
 };
 

@@ -75,8 +75,8 @@ struct PrefixRecord {
 // differs from JournalHead::lease_epoch, the lease has been lost.
 struct LeaseRecord {
   static constexpr RecordKind kKind = RecordKind::kLease;
-  // Flag in `mode` for an append lease. The lowest byte is the LeaseMode.
-  static constexpr uint64_t kForAppends = 1 << 8;
+  // Flag in `mode` for a lease that is suspended while others write. The lowest byte is the LeaseMode.
+  static constexpr uint64_t kForWriters = 1 << 8;
   uint64_t inode = 0, mode = 0, directory = 0, epoch = 0;
 };
 

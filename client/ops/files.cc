@@ -127,6 +127,7 @@ Task<Result<Payload>> Engine::Read(Handle& handle, uint64_t offset, size_t lengt
 Task<Result<Payload>> Engine::ReadUnderLease(Handle& handle, uint64_t offset, size_t length) {
   StatePtr state = handle.state_;
   state->reader = handle.cred_.uid;
+  state->range_plan.Read();
   impl_->small_files.NoteRead(*state, offset, length);
   const size_t most = impl_->core.options.read_ahead;
   const bool widens = most > 0 && length <= ReadAhead::kSmallRead;

@@ -19,6 +19,11 @@ uint64_t PlaceOf(const Handle& handle, uint64_t offset, const WriteHow& how) {
   return Appends(handle, how) ? kAtTheEnd : offset;
 }
 
+// Returns whether the write depends on nothing that other clients write elsewhere in the file.
+bool IsPlain(const Handle& handle, const WriteHow& how) {
+  return !how.mapped && !how.if_version && !Appends(handle, how);
+}
+
 // Returns whether a write must wait for data that was buffered under a lost lease. The metaserver refuses that data if
 // another client has changed the file since, and a new write must neither fail with it nor be appended after it. Writes
 // from an mmap don't wait, since their pages may date from the lost lease too.
@@ -37,7 +42,8 @@ QuotaCredit::Amount GrowthBy(const Handle& handle, uint64_t offset, size_t bytes
 
 bool WriteAdmission::MayNeedCopy(const InodeState& state, uint64_t index) const {
   const bool may_be_coded = core_.has_codes && state.attr.size >= kMinCodedBytes;
-  if (!(core_.shares_chunks || may_be_coded) || index * kChunkSize >= state.attr.size) return false;
+  if (!core_.shares_chunks && !may_be_coded) return false;
+  if (index * kChunkSize >= state.attr.size && !state.lease.ranged()) return false;
   const LocationPtr location = state.locations.Find(index);
   return !location || (location->written && location->lease == 0);
 }
@@ -49,6 +55,12 @@ bool WriteAdmission::MayGather(const Handle& handle, uint64_t offset, size_t byt
   // A write past the end of the file may have to zero the rest of the last chunk, so check that chunk too.
   return !MayNeedCopy(state, std::min(offset, state.attr.size) / kChunkSize) &&
          !MayNeedCopy(state, (offset + bytes - 1) / kChunkSize);
+}
+
+bool WriteAdmission::HasLease(const Handle& handle, uint64_t offset, size_t bytes, const WriteHow& how) const {
+  const InodeState& state = *handle.state();
+  return leases_.MayGather(state, how.mapped, PlaceOf(handle, offset, how)) ||
+         (IsPlain(handle, how) && leases_.MayGatherRange(state, offset, bytes));
 }
 
 std::optional<Result<uint64_t>> WriteAdmission::TryWrite(Handle& handle, uint64_t offset, const Buffer& data,
@@ -72,10 +84,12 @@ std::optional<Result<uint64_t>> WriteAdmission::Take(Handle& handle, uint64_t of
     return LockLost();
   }
   TRY(MayWrite(handle, how.mapped));
-  if (how.if_size && *how.if_size != state.size()) return Fail(ErrorCode::kWouldBlock);
+  // Under a range lease, other clients may have made the file longer.
+  if (how.if_size && (*how.if_size != state.size() || core_.leases.HasRanges(state.inode)))
+    return Fail(ErrorCode::kWouldBlock);
   if (how.if_version && *how.if_version != state.data_version()) return Fail(ErrorCode::kWouldBlock);
   if (state.writes_blocked || !core_.gate.admits()) return std::nullopt;
-  if (!leases_.MayGather(state, how.mapped, PlaceOf(handle, offset, how))) return std::nullopt;
+  if (!HasLease(handle, offset, data.size(), how)) return std::nullopt;
   if (FollowsDoubtfulWrites(state, how.mapped)) return std::nullopt;
   // During a lease recall, mmap pages may be kept back to be merged with other clients' changes. These are exempt from
   // the limit on buffer memory: they can't be flushed yet to make room, and the kernel's limit on dirty pages bounds
@@ -147,13 +161,13 @@ Result<uint64_t> WriteAdmission::Add(Handle& handle, uint64_t offset, const Buff
     if (offset < state->size()) writer_.Add(state, offset, data.Slice(0, state->size() - offset));
     return offset;
   }
+  state->range_plan.Wrote(offset, data.size(), state->lease.ranged());
   writer_.Add(state, offset, data);
   return offset;
 }
 
 Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Buffer data, WriteHow how) {
   const StatePtr state = handle.state();
-  const uint64_t place = PlaceOf(handle, offset, how);
   if (how.mapped) co_await stores_.FlushCompanions(state);
   // The kernel drops a mapped page whose write-back fails, and its program may have ended. So that waits out an outage.
   const auto fails = [&](const Status& step) { return !step && !(how.mapped && IsOutage(step.error())); };
@@ -177,25 +191,29 @@ Task<Result<uint64_t>> WriteAdmission::Write(Handle& handle, uint64_t offset, Bu
       if (!stored) continue;
     }
     if (done) co_return std::move(*done);
-    if (leases_.MayGather(*state, how.mapped, place) &&
-        writer_.HasUsedShare(*state, Appends(handle, how) ? state->size() : offset)) {
+    const bool has_lease = HasLease(handle, offset, data.size(), how);
+    if (has_lease && writer_.HasUsedShare(*state, Appends(handle, how) ? state->size() : offset)) {
       if (const Status waited = co_await Core::AwaitWrites(state, until); fails(waited)) co_return Fail(waited.error());
       continue;
     }
     const QuotaCredit::Amount growth = GrowthBy(handle, offset, data.size(), how);
-    if (leases_.MayGather(*state, how.mapped, place) && !state->writes_blocked &&
-        !core_.credit.Covers(state->credit_target(), growth)) {
+    if (has_lease && !state->writes_blocked && !core_.credit.Covers(state->credit_target(), growth)) {
       // Register the range as waiting while the client asks for quota. The kernel may have locked the range's pages for
       // this write, so a lease recall must not wait for them.
       const FileLease::Range here(offset, data.size());
       state->lease.AddWaiting(here);
       Status asked = co_await core_.credit.Ask(handle.cred(), state->credit_target(), growth);
       state->lease.RemoveWaiting(here);
+      // Other holders of range leases may have paid for the growth already, so learn the file's size before failing.
+      if (!asked && state->lease.ranged()) {
+        CO_TRY(co_await leases_.AcquireForWrite(state, offset, data.size()));
+        continue;
+      }
       // Fail only if the write still needs as much quota. Another write may have extended the file meanwhile.
       if (!asked && GrowthBy(handle, offset, data.size(), how).bytes >= growth.bytes) co_return Fail(asked.error());
       continue;
     }
-    const Status admitted = co_await WaitForAdmission(state, offset, data.size(), how.mapped, place);
+    const Status admitted = co_await WaitForAdmission(&handle, {offset, data.size()}, &how, until);
     if (fails(admitted)) co_return Fail(admitted.error());
     if (!admitted) co_await core_.loop.Sleep(SendFailures::kLongestPause);
   }
@@ -291,15 +309,20 @@ Task<void> WriteAdmission::AppendAll(StatePtr state, Records records) {
 }
 
 // Waits for the first unmet condition for accepting the write. The caller must then check all conditions again.
-Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, size_t bytes, bool mapped,
-                                              uint64_t place) {
+Task<Status> WriteAdmission::WaitForAdmission(const Handle* handle, FileLease::Range write, const WriteHow* how,
+                                              SteadyTime until) {
+  const StatePtr state = handle->state();
+  const auto [offset, bytes] = write;
+  const bool mapped = how->mapped;
   if (!core_.gate.admits()) {
     co_await core_.gate.WaitForChange();
     co_return Status{};
   }
-  if (!leases_.MayGather(*state, mapped, place)) {
+  if (!HasLease(*handle, offset, bytes, *how)) {
     if (mapped) co_return co_await leases_.AcquireForMapping(state);
-    const bool appends = place >= std::max(state->size(), core_.leases.AppendsFrom(state->inode));
+    const bool appends =
+        PlaceOf(*handle, offset, *how) >= std::max(state->size(), core_.leases.AppendsFrom(state->inode));
+    if (IsPlain(*handle, *how)) co_return co_await leases_.AskForWrite(state, write, appends, until);
     co_return co_await leases_.AcquireForWrite(state, offset, bytes, appends);
   }
   if (state->writes_blocked) {
@@ -309,12 +332,11 @@ Task<Status> WriteAdmission::WaitForAdmission(StatePtr state, uint64_t offset, s
   if (FollowsDoubtfulWrites(*state, mapped)) {
     // Register the range as waiting while the older writes are flushed. The kernel may have locked the range's pages
     // for this write, so a lease recall must not wait for them.
-    const FileLease::Range here(offset, bytes);
-    state->lease.AddWaiting(here);
+    state->lease.AddWaiting(write);
     Status flushed = co_await writer_.Flush(state);
     // If older writes still seem pending, the task that sent them has yet to finish, so let it run.
     if (FollowsDoubtfulWrites(*state, mapped)) co_await core_.loop.Yield();
-    state->lease.RemoveWaiting(here);
+    state->lease.RemoveWaiting(write);
     co_return flushed;
   }
   if (!writer_.HasRoom(*state, bytes)) co_return co_await writer_.MakeRoom(state, bytes);

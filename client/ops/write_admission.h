@@ -13,7 +13,8 @@
 namespace shoal::client {
 
 // Holds a write back until all of these are true:
-// - The client has the file's exclusive lease, or an append lease that covers the write, or the write comes from an
+// - The client has the file's exclusive lease, or an append or range lease that covers the write, or the write comes
+// from an
 //   mmap whose lease is being returned.
 // - No data remains that was buffered under a lost lease.
 // - No truncation is under way, and no snapshot is being taken.
@@ -66,7 +67,8 @@ class WriteAdmission {
   bool MayGather(const Handle& handle, uint64_t offset, size_t bytes, const WriteHow& how) const;
   std::optional<Result<uint64_t>> Take(Handle& handle, uint64_t offset, const Buffer& data, const WriteHow& how);
   Result<uint64_t> Add(Handle& handle, uint64_t offset, const Buffer& data, const WriteHow& how, bool size_known);
-  Task<Status> WaitForAdmission(StatePtr state, uint64_t offset, size_t bytes, bool mapped, uint64_t place);
+  bool HasLease(const Handle& handle, uint64_t offset, size_t bytes, const WriteHow& how) const;
+  Task<Status> WaitForAdmission(const Handle* handle, FileLease::Range write, const WriteHow* how, SteadyTime until);
 
   Core& core_;
   Writer& writer_;

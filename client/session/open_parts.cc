@@ -26,6 +26,7 @@ Task<Status> SendParts(std::shared_ptr<Connection> connection, const pb::OpenSes
     any |= CopyPart(request->known(), first, part.mutable_known());
     any |= CopyPart(request->shared(), first, part.mutable_shared());
     any |= CopyPart(request->exclusive(), first, part.mutable_exclusive());
+    any |= CopyPart(request->ranged(), first, part.mutable_ranged());
     if (!any) co_return Status{};
     PendingReply pending = connection->Call(pb::OPEN_SESSION, part, Payload(), kPartTry);
     Result<Reply> reply = co_await pending;
@@ -44,6 +45,7 @@ Task<Status> SendListsAhead(std::shared_ptr<Connection> connection, pb::OpenSess
   request->clear_known();
   request->clear_shared();
   request->clear_exclusive();
+  request->clear_ranged();
   co_return Status{};
 }
 

@@ -262,6 +262,12 @@ Task<Status> Core::AwaitWrites(StatePtr state, SteadyTime until) {
   co_return Status{};
 }
 
+Task<void> Core::AwaitProgress(StatePtr state, SteadyTime until, std::function<bool()> is_over) {
+  if (is_over()) co_return;
+  const auto alarm = loop.RunAfter(std::max(until - Now(), Duration()), [&state] { state->progress.WakeAll(); });
+  while (!is_over() && !stopping && Now() < until) co_await state->progress.Wait();
+}
+
 Attr FromProto(const pb::Attr& from) {
   Attr attr;
   attr.inode = InodeId(from.inode());

@@ -131,6 +131,8 @@ struct Core {
     return state.lock_users.HasLocks() ? CallKind::kUnderLock : CallKind::kMutate;
   }
 
+  // A mount opens its first session before it has caches, so this goes by its journal.
+  bool IsMount() const { return journal != nullptr; }
   // Whether the client is writing the file back under a lease that the metaserver has recalled.
   bool WritesBack(InodeId inode) const { return ending.Permit(inode, LeaseUse::kWriteBack); }
   // Tells the metaserver that the file's recall is waiting for this client's own truncation, which may in turn be
@@ -155,6 +157,9 @@ struct Core {
   // Waits for the next change of the file's state, for a caller that needs its pending writes to end. Fails if `until`
   // has passed and those writes are overdue. They stay queued: a timeout ends a wait, but never an accepted write.
   static Task<Status> AwaitWrites(StatePtr state, SteadyTime until);
+  // Waits until `is_over` returns true, `until` has passed, or the client stops. Asks at each change of the file's
+  // state.
+  Task<void> AwaitProgress(StatePtr state, SteadyTime until, std::function<bool()> is_over);
   // Returns when a program's call that begins now may fail because servers are away.
   SteadyTime Deadline() const { return Now() + options.timeout; }
   static SteadyTime Now() { return std::chrono::steady_clock::now(); }

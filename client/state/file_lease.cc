@@ -29,6 +29,7 @@ void FileLease::EndRecall() {
   ++epoch_;
   pages_ = Pages::kWritten;
   kept_below_ = 0;
+  ranged_ = false;
   EndDrop();
   UnguardSuccessor();
 }

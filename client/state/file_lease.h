@@ -81,6 +81,7 @@ class FileLease {
     // client's current lease is only for appending, so tell the metaserver.
     if (expected_change() != 0) write.set_overwrites(true);
     write.set_expected_foreign_change(IsDiscarding() || expected_change() == 0 ? 0 : expected_foreign_);
+    write.set_ranged(ranged_ && !IsDiscarding());
   }
   // Stops making writes conditional on the file's change counter. Call it once the metaserver has checked the counter,
   // or when no data from a lost lease is left.
@@ -122,6 +123,12 @@ class FileLease {
   void AddWaiting(const Range& write) { waiting_.push_back(write); }
   void RemoveWaiting(const Range& write);
   const std::vector<Range>& waiting() const { return waiting_; }
+  // Records that a write is requesting the lease. Returns false if another one is doing so.
+  bool BeginWriteRequest() { return !std::exchange(write_request_, true); }
+  void EndWriteRequest() { write_request_ = false; }
+  // Whether the last lease for writes was a range lease, whose recall has not ended. Others may then be writing too.
+  bool ranged() const { return ranged_; }
+  void SetRanged(bool ranged) { ranged_ = ranged; }
   // Records that the client is requesting the lease for writes of mapped pages. Returns false if such a request is
   // already in flight; one request serves all mappings of the file.
   bool BeginMappingRequest() { return !std::exchange(mapping_request_, true); }
@@ -153,7 +160,8 @@ class FileLease {
   Journaled<int> discards_;
   Journaled<uint64_t> program_;  // a hash of the version that runs here, while that is in doubt; otherwise 0
   std::vector<Range> waiting_;
-  bool mapping_request_ = false;
+  bool write_request_ = false, mapping_request_ = false;
+  bool ranged_ = false;
   Status mapping_refused_;
 };
 

@@ -15,6 +15,7 @@
 #include "client/state/held_pages.h"
 #include "client/state/opens.h"
 #include "client/state/quota_credit.h"
+#include "client/state/range_plan.h"
 #include "client/state/uncommitted.h"
 #include "client/state/write_errors.h"
 #include "common/base/event_loop.h"
@@ -53,6 +54,7 @@ struct InodeState {
   Opens opens;
   LockUsers lock_users;
   FileLease lease;
+  RangePlan range_plan;
   ChunkLocations locations;
   LocationPtr spare;  // A preallocated chunk that the file's still unanswered CREATE asks to use as chunk 0, or null.
   HeldPages held;

@@ -10,6 +10,7 @@
 namespace shoal::client {
 namespace {
 constexpr size_t kFewChunks = 4;
+constexpr size_t kLatestRanges = 8;
 constexpr uint8_t kPathUses = 16;
 constexpr Duration kLocated = 30s;  // how long a closed file's chunk locations are kept; chunks may move
 }  // namespace
@@ -20,7 +21,8 @@ bool LeaseBook::Take(InodeId inode, LeaseMode mode, bool directory, uint64_t sin
   if (held.state != LeaseState::kHeld) held.taken = ++clock_;
   held.state = *Next(held.state, LeaseEvent::kGrant);
   held.mode = std::max(held.mode, mode);
-  held.for_appends = held.path = false;
+  held.for_writers = held.path = false;
+  held.ranges.clear();
   if (mode == LeaseMode::kExclusive) held.appends_from = 0;
   held.directory = directory;
   Record(inode, held);
@@ -60,9 +62,33 @@ void LeaseBook::TakeAppends(InodeId file, uint64_t from, uint64_t since) {
     held_.at(file).appends_from = from;
 }
 
-void LeaseBook::EndAppends(InodeId file) {
+bool LeaseBook::TakeRanges(const Attr& file, const ByteRanges& ranges, uint64_t since) {
+  if (recalled_[Slot(file.inode)] > since || reconnected_ > since) return false;
+  if (!HasRanges(file.inode)) Take(file.inode, LeaseMode::kShared, false, since);
+  Held& held = held_.at(file.inode);
+  held.state = *Next(held.state, LeaseEvent::kSuspend);
+  held.for_writers = true;
+  held.sure = false;
+  held.locations.clear();
+  SetAttr(held, file);
+  if (held.ranges.size() == kLatestRanges) held.ranges.erase(held.ranges.begin());
+  held.ranges.push_back(ranges);
+  Record(file.inode, held);
+  return true;
+}
+
+bool LeaseBook::RangesCover(InodeId file, uint64_t offset, uint64_t length) const {
+  const auto covers = [=](const ByteRanges& ranges) { return ranges.Covers(offset, length); };
+  const auto it = held_.find(file);
+  return it != held_.end() && std::ranges::any_of(it->second.ranges, covers);
+}
+
+void LeaseBook::EndWrites(InodeId file) {
   recalled_[Slot(file)] = ++clock_;
-  if (auto it = held_.find(file); it != held_.end()) it->second.appends_from = 0;
+  const auto it = held_.find(file);
+  if (it == held_.end()) return;
+  it->second.appends_from = 0;
+  it->second.ranges.clear();
 }
 
 bool LeaseBook::Learn(const Attr& attr, uint64_t since) {
@@ -129,7 +155,9 @@ void LeaseBook::Made(const Attr& attr, InodeId parent) {
 void LeaseBook::LearnQuota(InodeId inode, uint64_t quota, uint64_t since) {
   auto it = held_.find(inode);
   if (it == held_.end() || quotas_changed_ > since) return;
-  if (it->second.directory || it->second.changed <= since) it->second.quota = quota;
+  Held& held = it->second;
+  const bool lasted = held.IsHeldSince(since) || (!held.ranges.empty() && held.taken <= since);
+  if (lasted && (held.directory || held.changed <= since)) held.quota = quota;
 }
 
 void LeaseBook::ForgetQuotas() {
@@ -149,7 +177,7 @@ void LeaseBook::KeepLocations(InodeId inode, Locations locations, bool fresh) {
   auto it = held_.find(inode);
   if (it == held_.end()) return;
   it->second.locations.clear();
-  if (locations.empty() || locations.size() > kFewChunks) return;
+  if (locations.empty() || locations.size() > kFewChunks || !it->second.ranges.empty()) return;
   const SteadyTime until = std::chrono::steady_clock::now() + kLocated;
   if (++located_ > kMaxLocated) {
     for (auto& [id, held] : held_) {
@@ -305,11 +333,12 @@ LeaseBook::Held LeaseBook::Recall(InodeId inode, LeaseMode left) {
   Held before;
   before.mode = it->second.mode;
   before.directory = it->second.directory;
-  before.for_appends = it->second.for_appends;
+  before.for_writers = it->second.for_writers;
   before.attr = it->second.attr;
   before.record = std::move(it->second.record);
   it->second.mode = std::min(before.mode, left);
   it->second.appends_from = 0;
+  it->second.ranges.clear();
   Record(inode, it->second);
   return before;
 }
@@ -320,6 +349,7 @@ void LeaseBook::Suspend(InodeId inode, std::string_view name) {
   held.state = *Next(held.state, LeaseEvent::kSuspend);
   held.sure = held.path = false;
   held.appends_from = 0;
+  held.ranges.clear();
   held.quota.reset();
   if (!name.empty()) SetName(held, name, kUnsure);
 }
@@ -327,7 +357,7 @@ void LeaseBook::Suspend(InodeId inode, std::string_view name) {
 void LeaseBook::SuspendForAppends(InodeId file) {
   Suspend(file, {});
   Held& held = held_.at(file);
-  held.for_appends = true;
+  held.for_writers = true;
   held.locations.clear();
   Record(file, held);
 }
@@ -339,7 +369,7 @@ std::unordered_map<InodeId, LeaseBook::Held> LeaseBook::Clear() {
 }
 
 void LeaseBook::Record(InodeId inode, Held& held) {
-  const auto mode = static_cast<uint64_t>(held.mode) | (held.for_appends ? LeaseRecord::kForAppends : 0);
+  const auto mode = static_cast<uint64_t>(held.mode) | (held.for_writers ? LeaseRecord::kForWriters : 0);
   if (held.record) StoreWord(held.record.As<LeaseRecord>().mode, mode);
   else if (journal_)
     held.record = journal_->Add(LeaseRecord{inode.value, mode, held.directory, journal_->head().lease_epoch});
@@ -351,8 +381,8 @@ void LeaseBook::Inherit(JournalEntry entry) {
   const LeaseRecord& record = entry.As<LeaseRecord>();
   Held& held = held_[InodeId(record.inode)];
   if (static_cast<LeaseMode>(record.mode) <= held.mode) return;
-  held.for_appends = (record.mode & LeaseRecord::kForAppends) != 0;
-  held.state = held.for_appends ? LeaseState::kSuspended : LeaseState::kHeld;
+  held.for_writers = (record.mode & LeaseRecord::kForWriters) != 0;
+  held.state = held.for_writers ? LeaseState::kSuspended : LeaseState::kHeld;
   held.mode = static_cast<LeaseMode>(record.mode);
   held.directory = record.directory != 0;
   held.record = std::move(entry);

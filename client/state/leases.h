@@ -19,6 +19,7 @@
 #include "client/state/lease_state.h"
 #include "common/base/ids.h"
 #include "common/base/task.h"
+#include "common/cluster/byte_ranges.h"
 #include "common/cluster/lease_mode.h"
 
 namespace shoal::client {
@@ -35,7 +36,9 @@ class LeaseBook {
     bool directory = false;
     // If not 0, this is an append lease: although the mode is kShared, this client alone may write from this offset on.
     uint64_t appends_from = 0;
-    bool for_appends = false;  // suspended while another client appends, so the cached size may be outdated
+    // If not empty, this is a range lease: although it is suspended, this client may write these latest of its ranges.
+    std::vector<ByteRanges> ranges;
+    bool for_writers = false;  // suspended while other clients append or write ranges, so the size may be outdated
     uint64_t taken = 0;        // Now() when `state` last became kHeld
     uint64_t changed = 0;      // Now() when this client last changed the inode
     uint64_t written = 0;      // Now() at the last call of Written for the inode
@@ -60,8 +63,8 @@ class LeaseBook {
     JournalEntry record;
 
     bool IsHeldSince(uint64_t since) const { return Permits(state, LeaseUse::kCache) && taken <= since; }
-    // Returns the mode that the metaserver has on record for this lease. There, an append lease counts as exclusive.
-    LeaseMode claim() const { return appends_from ? LeaseMode::kExclusive : mode; }
+    // Returns the mode that the metaserver has on record for this lease. There, all that allow writes are exclusive.
+    LeaseMode claim() const { return appends_from || !ranges.empty() ? LeaseMode::kExclusive : mode; }
   };
   explicit LeaseBook(Journal* journal = nullptr) : journal_(journal) {}
   // Takes over a lease from the crash journal of the mount's previous process. Its cached attributes and names are not
@@ -96,9 +99,16 @@ class LeaseBook {
   // Makes the shared lease on `file` an append lease, which permits writes from offset `from` on. Does nothing if the
   // lease may have been recalled since the request was sent at `since`.
   void TakeAppends(InodeId file, uint64_t from, uint64_t since);
-  // Turns an append lease back into a plain shared lease. Leases on the file that come with answers now in flight are
+  // Like Take, for a range lease on `file`, or more ranges of it.
+  bool TakeRanges(const Attr& file, const ByteRanges& ranges, uint64_t since);
+  bool HasRanges(InodeId file) const {
+    auto it = held_.find(file);
+    return it != held_.end() && !it->second.ranges.empty();
+  }
+  bool RangesCover(InodeId file, uint64_t offset, uint64_t length) const;
+  // Turns an append or range lease into a shared one. Leases on the file that come with answers now in flight are
   // ignored.
-  void EndAppends(InodeId file);
+  void EndWrites(InodeId file);
   // Returns the offset from which an append lease lets this client write the file, or 0 if it has no such lease.
   uint64_t AppendsFrom(InodeId file) const {
     auto it = held_.find(file);
@@ -108,8 +118,8 @@ class LeaseBook {
     auto it = held_.find(inode);
     return it == held_.end() ? LeaseMode::kNone : it->second.claim();
   }
-  // Returns whether this client may buffer writes to the file: it has the exclusive lease or an append lease, so other
-  // clients see the file only after it has flushed.
+  // Returns whether this client may buffer writes to the file: it has the exclusive lease, or an append or range lease,
+  // so other clients see the file only after it has flushed.
   bool MayBuffer(InodeId file) const { return ClaimOf(file) == LeaseMode::kExclusive; }
   // Returns whether the lease on `inode` has been valid without a break since `since`, a value of Now(). If so, no
   // other client has changed the inode since then.
@@ -165,6 +175,7 @@ class LeaseBook {
     auto it = held_.find(inode);
     return it == held_.end() ? std::nullopt : it->second.quota;
   }
+  // Does nothing unless the inode has been leased since `since`, so that no other client can have moved it.
   void LearnQuota(InodeId inode, uint64_t quota, uint64_t since);
   void ForgetQuotas();
 

@@ -56,7 +56,7 @@ Task<Status> QuotaCredit::Ask(Cred cred, Target target, Amount amount, bool opti
   const uint64_t since = leases_.Now(), connections = connections_;
   CO_TRY_ASSIGN(const pb::GetCreditResponse given,
                 co_await session_.Call<pb::GetCreditResponse>(pb::GET_CREDIT, request, cred, CallKind::kRead));
-  if (leases_.HeldSince(inode, since)) leases_.LearnQuota(inode, given.quota(), since);
+  leases_.LearnQuota(inode, given.quota(), since);
   if (given.quota() == 0 || connections != connections_ || given.epoch() < epoch_) co_return Status();
   const Purse own{given.quota(), std::pair(target.uid, target.gid)};
   // If the metaserver no longer reserves per owner, drop this owner's reservation, which PurseFor would prefer.

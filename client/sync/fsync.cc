@@ -93,6 +93,10 @@ Task<void> Fsync::AskBeside(StatePtr state, bool times, std::shared_ptr<OneShot<
 
 Task<Status> Fsync::Sync(StatePtr state, bool data_only) {
   const uint64_t errors = state->errors.count(), raises = state->raises;
+  // A sync covers other clients' earlier writes too. A request for the attributes makes them flush their ranges.
+  if (state->lease.ranged()) {
+    CO_TRY(co_await core_.Refresh(state));
+  }
   if (data_only && NeedsNoMetaserver(core_, *state)) {
     CO_TRY(co_await writer_.Settle(state, true));
     if (state->errors.count() == errors && state->raises == raises && state->writers.AllSynced() &&

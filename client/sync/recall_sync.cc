@@ -21,11 +21,11 @@ Task<bool> RecallSync::BeforeGivingUp(StatePtr state) {
   const bool waits = credit_ >= kRecallCost;
   credit_ -= std::min(credit_, kRecallCost);
   if (waits) {
-    const auto alarm = core_.loop.RunAfter(kLongestRecallSync, [state] { state->progress.WakeAll(); });
+    const auto has_ended = [this, file = state->inode] { return !running_.contains(file); };
     // A sync that is already running may miss the latest writes, so wait for it and then run a second one.
     for (int syncs = running_.contains(state->inode) ? 2 : 1; syncs > 0; --syncs) {
       Begin(state);
-      while (running_.contains(state->inode) && Core::Now() - now < kLongestRecallSync) co_await state->progress.Wait();
+      co_await core_.AwaitProgress(state, now + kLongestRecallSync, has_ended);
     }
     // If the sync is still running, a server probably hangs. Use up the budget for waiting (credit_), so that the next
     // lease recall is answered without waiting.

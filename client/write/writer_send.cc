@@ -216,7 +216,7 @@ void Writer::SendWindow(const StatePtr& state, const ChunkWriterPtr& writer, con
 }
 
 bool Writer::IsOnlyWriter(const InodeState& state) const {
-  return core_.leases.MayBuffer(state.inode) || core_.WritesBack(state.inode);
+  return !state.lease.ranged() && (core_.leases.MayBuffer(state.inode) || core_.WritesBack(state.inode));
 }
 
 Task<void> Writer::SendOne(StatePtr state, ChunkWriterPtr writer, WriteOpPtr op, LocationPtr location,

@@ -169,8 +169,9 @@ Task<bool> Appends::IsAppend(FileHandle& file, const Piece& piece) {
   state.hides_calls |= piece.may_be_async && !call.known();
   const uint64_t flags = call.Is(SYS_pwritev2) ? call.Argument(5) : 0;
   const bool appends = (flags & kRwfAppend) || (piece.appends && !(flags & kRwfNoAppend));
-  // A program that only overwrites never makes the kernel ask for the size.
-  if (!appends && ++state.asked_in_vain == kAsksBeforeSizing) TellSize(fs_, &file);
+  // A program that only overwrites never makes the kernel ask for the size. Asking would end all range leases.
+  if (!appends && !file.handle->state()->lease.ranged() && ++state.asked_in_vain == kAsksBeforeSizing)
+    TellSize(fs_, &file);
   if (state.asked_in_vain >= kAsksBeforeSizing * kAsksBeforeSizing) state.asked_in_vain = 0;  // that has not worked
   co_return appends;
 }

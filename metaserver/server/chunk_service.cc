@@ -82,7 +82,7 @@ struct ChunkParts final : ChunkRecords::Listener {
         adopter(context, unknown),
         room_maker(context, recovery, copier),
         copy_on_write(context, c.backups.marks(), recovery, copier),
-        truncator(context, c.busy, recovery, repairer, copy_on_write),
+        truncator(context, c.busy, c.leases, recovery, repairer, copy_on_write),
         overwriters(context, c.leases),
         data(context, c.leases, choices, recovery, repairer, room_maker, truncator, copy_on_write, overwriters),
         cloner(context, c.busy, c.leases, c.mode, recovery, copy_on_write, truncator, data),
@@ -276,6 +276,7 @@ class ChunkService final : public ChunkHooks {
   Task<void> Stop() override { return parts_.background.Stop(); }
 
   Status Truncate(View& view, InodeId id, uint64_t size) override { return parts_.truncator.Truncate(view, id, size); }
+  Status ClearEnd(View& view, InodeId id) override { return parts_.truncator.ClearEnd(view, id); }
   Result<bool> GrantFirstChunk(View& view, InodeId id, ChunkId spare, pb::Extent* extent) override {
     return parts_.data.GrantFirstChunk(view, id, spare, extent);
   }

@@ -77,9 +77,10 @@ Status CheckPath(View& view, const pb::Caller& caller, InodeId id, Searcher sear
 }
 
 // Refuses another user's unlinked file to a key that names a user, if no directory is left to check and the session
-// does not have the file open. Only a guess of its number leads to such a file.
-Status CheckOrphan(const Session* session, View& view, InodeId id) {
+// neither has the file open nor keeps it for its kernel. Only a guess of its number leads to such a file.
+Status CheckOrphan(const Sessions& sessions, const Session* session, View& view, InodeId id) {
   if (!session || !session->rights || !session->rights->squash() || session->opens.contains(id)) return {};
+  if (sessions.known().IsKnownTo(session->id, id)) return {};
   TRY_ASSIGN(const pb::InodeRecord* file, view.GetInode(id));
   if (IsGone(file) || file->nlink() > 0 || S_ISDIR(file->mode()) || file->uid() == session->rights->uid()) return {};
   if (!file->parent()) return Fail(ErrorCode::kAccessDenied);
@@ -191,7 +192,7 @@ Status CheckWay(const Sessions& sessions, View& view, const pb::Caller& caller, 
   // If the session was permitted to open the inode, its path has been checked already.
   const SessionId session(caller.session());
   if (sessions.Permitted(session, id) != 0) return {};
-  TRY(CheckOrphan(sessions.Find(session), view, id));
+  TRY(CheckOrphan(sessions, sessions.Find(session), view, id));
   return CheckPath(view, caller, id, sessions.ClaimsAsAnyUser(session, id) ? Searcher::kAnyUser : Searcher::kCaller);
 }
 

@@ -26,6 +26,7 @@ class KnownFiles {
   void Add(SessionId session, InodeId file) { table_.Set(session, file, LeaseMode::kShared); }
   void Remove(SessionId session, InodeId file);
   bool Contains(InodeId file) { return table_.inodes() > 0 && !table_.Holders(file).empty(); }
+  bool IsKnownTo(SessionId session, InodeId file) const { return table_.Held(session, file) != LeaseMode::kNone; }
   // These start and stop telling the file's holders that it has no name.
   void Orphaned(InodeId file);
   void Named(InodeId file);

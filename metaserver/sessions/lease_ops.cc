@@ -36,7 +36,7 @@ Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest
   // A client discards a lease that it requested before a recall reached it, so granting one could waste its turn every
   // time. A request for an exclusive lease that arrives during a recall from that client is therefore answered after
   // the recall, with no lease. The client then asks again at once.
-  bool crossed = false;
+  bool crossed = false, shared = false;
   auto run = [&](View& view) -> Status {
     // The inode may have been moved out of the client key's root directory while this request waited.
     TRY(CheckInRoot(view, request.caller(), id));
@@ -50,8 +50,11 @@ Task<Result<TxnId>> Leases::Acquire(CallInfo info, const pb::AcquireLeaseRequest
     if (request.exclusive()) {
       TRY(CheckUnused(view, session, id, FileUse::kExecuting));
     }
+    const bool takes_ranges = request.exclusive() && request.has_ranges() && S_ISREG(inode->mode()) && !crossed;
+    TRY_ASSIGN(const uint32_t ranges, takes_ranges ? GrantRanges(view, request, &shared) : 0);
+    response.set_ranges(ranges);
     const uint64_t keep_below = request.exclusive() && request.append() ? inode->size() : 0;
-    TRY_ASSIGN(LeaseMode mode, crossed ? LeaseMode::kNone : Tell(view, session, id, want, true, keep_below));
+    TRY_ASSIGN(LeaseMode mode, crossed || ranges ? LeaseMode::kNone : Tell(view, session, id, want, true, keep_below));
     response.set_append(keep_below && mode == LeaseMode::kShared);
     view.ActFor(&request.caller());
     TRY(FillAttrAndXattrs(view, request.caller(), id, *inode, response.mutable_attr()));

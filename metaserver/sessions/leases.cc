@@ -22,6 +22,7 @@ namespace {
 constexpr Duration kRestartsWithin = 5ms;
 constexpr int kJitterPerRestart = 20;
 constexpr size_t kMaxInodes = 1'000'000;  // with more leased inodes than this, some leases are recalled
+constexpr size_t kMaxRanges = 1'000'000;  // each takes 64 bytes
 constexpr size_t kRecalledAtOnce = 2000;
 constexpr Duration kAskAgain = 100ms;
 constexpr Duration kComesBack = 2s;  // a live client reconnects within this time
@@ -34,9 +35,9 @@ constexpr int kLooksAtWaiters = 8;
 constexpr int kPausePerRecall = 4;
 constexpr Duration kShortestPause = 5ms;
 const size_t kFewAsked = TestCap<size_t>(8);
-// LeaseHolder::suspended_for of a lease that is suspended for appends. Unlike other values, it stays valid when the
-// holder reconnects.
-constexpr uint64_t kForAppends = UINT64_MAX;
+// LeaseHolder::suspended_for of a lease that is suspended while others append or write ranges. Unlike other values, it
+// stays valid when the holder reconnects.
+constexpr uint64_t kForWriters = UINT64_MAX;
 
 }  // namespace
 
@@ -45,6 +46,7 @@ Leases::Leases(const CoreContext& context, Sessions& sessions, HandIn& hand_in)
       sessions_(sessions),
       hand_in_(hand_in),
       queue_(env_.loop),
+      ranges_(kMaxRanges),
       recalls_(env_.metrics.counter("shoal_metaserver_lease_recalls_total", "Leases recalled from clients")),
       evictions_(env_.metrics.counter("shoal_metaserver_lease_evictions_total",
                                       "Sessions closed because they did not return a lease in time")),
@@ -67,6 +69,7 @@ void Leases::Changed(const RecordChange& change) {
   const InodeId id(change.key.number(0));
   if (!change.record) {
     table_.DropInode(id);
+    ranges_.DropFile(id);
     return sessions_.known().DropInode(id);
   }
   const auto& now = static_cast<const pb::InodeRecord&>(*change.record);
@@ -158,9 +161,8 @@ Status Leases::AwaitOpening(View& view, SessionId session, InodeId id) {
 }
 
 Status Leases::AwaitAnswer(View& view, HolderAndInode lease) {
-  return view.Require([this, lease] {
-    return WaitIn([this, lease] { return asked_.contains(lease) ? &asked_.at(lease) : nullptr; });
-  });
+  return view.Require(
+      [this, lease] { return WaitIn([this, lease] { return asked_.contains(lease) ? &asked_.at(lease) : nullptr; }); });
 }
 
 // Waits once in the list that `find` returns, if any.
@@ -180,6 +182,7 @@ Duration Leases::TimeToRestart() const { return kRestartsWithin + sessions_.Reco
 
 void Leases::Grant(SessionId session, InodeId id, LeaseMode mode) {
   table_.Set(session, id, mode);
+  ranges_.Remove(session, id);
   if (mode == LeaseMode::kExclusive) watched_.erase(session);
   if (table_.inodes() > kMaxInodes) Shrink();
 }
@@ -210,6 +213,7 @@ Result<LeaseMode> Leases::Tell(View& view, SessionId session, InodeId id, LeaseM
                                uint64_t keep_below) {
   if (view.again() || view.snapshot()) return LeaseMode::kNone;
   if (!claimed_.empty()) claimed_.erase({session, id});
+  TRY(PauseWriters(view, session, id));
   const bool recalled = !asked_.empty() && asked_.contains({session, id});
   const LeaseMode held = InForce(session, id);
   const LeaseMode leave = insist && want == LeaseMode::kExclusive ? LeaseMode::kNone : LeaseMode::kShared;
@@ -278,6 +282,7 @@ LeaseMode Leases::OfferToChanger(SessionId session, InodeId directory) {
 }
 
 std::optional<LeaseMode> Leases::TellNow(SessionId session, InodeId id) {
+  if (WritesRanges(session, id)) return std::nullopt;
   for (const LeaseHolder& holder : table_.HoldersIfExclusive(id)) {
     if (holder.session != session && holder.mode == LeaseMode::kExclusive) return std::nullopt;
   }
@@ -292,7 +297,7 @@ Status Leases::TellLater(View& view, SessionId session, const std::vector<InodeI
   std::vector<Wanted> conflicts;
   for (InodeId id : ids) {
     for (const LeaseHolder& holder : table_.HoldersIfExclusive(id)) {
-      if (holder.session == session || holder.mode != LeaseMode::kExclusive) continue;
+      if ((holder.session == session && !WritesRanges(session, id)) || holder.mode != LeaseMode::kExclusive) continue;
       TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
       conflicts.push_back({holder.session, id, LeaseMode::kShared, inode && S_ISDIR(inode->mode())});
     }
@@ -305,6 +310,7 @@ Status Leases::TellLater(View& view, SessionId session, const std::vector<InodeI
 bool Leases::TakeAlone(SessionId session, InodeId id) {
   const bool alone = InForce(session, id) != LeaseMode::kNone && !table_.HasOtherHolder(session, id);
   if (!alone || asked_.contains({session, id}) || IsSharedLately(id) || Closed(id, session)) return false;
+  if (WritesRanges(session, id)) return false;
   // With the exclusive lease, the client could write the file, or make it executable and start it, without asking.
   const FileUsers& users = sessions_.users();
   if (users.Other(id, FileUse::kWriting, session) || users.Other(id, FileUse::kExecuting, session)) return false;
@@ -324,6 +330,7 @@ Status Leases::Change(View& view, SessionId session, const std::vector<InodeId>&
 Status Leases::Change(View& view, SessionId session, const std::vector<InodeChange>& changes) {
   if (view.again() || Alone(session)) return {};
   for (const InodeChange& change : changes) {
+    TRY(PauseWriters(view, {}, change.inode, session));
     TRY(WaitIfCrowdIsAsked(view, change.inode));
   }
   std::vector<Wanted> conflicts;
@@ -372,7 +379,7 @@ LeaseMode Leases::InForce(SessionId session, InodeId id) const {
 }
 
 void Leases::HandBack(SessionId session, InodeId file) {
-  if (Held(session, file) == LeaseMode::kNone) return;
+  if (Held(session, file) == LeaseMode::kNone || ranges_.IsMember(session, file)) return;
   table_.Set(session, file, LeaseMode::kShared);
   table_.Suspend(session, file, MarkOf(session, InodeChange::kAttributes));
   if (on_returned_) on_returned_(session, file, LeaseMode::kShared);
@@ -404,7 +411,10 @@ void Leases::Returned(const Wanted& lease, bool kept, uint64_t connections) {
     const LeaseMode left = kept ? LeaseMode::kShared : lease.leave;
     table_.Set(lease.session, lease.inode, left);
     if (left == LeaseMode::kNone) sessions_.AddKnown(lease.session, lease.inode);
-    if (kept) table_.Suspend(lease.session, lease.inode, kForAppends, lease.keep_below);
+    const bool pauses = WritesRanges(lease.session, lease.inode);
+    if (kept || pauses) table_.Suspend(lease.session, lease.inode, kForWriters, lease.keep_below);
+    if (pauses) ranges_.Pause(lease.session, lease.inode);
+    else ranges_.Remove(lease.session, lease.inode);
     if (on_returned_) on_returned_(lease.session, lease.inode, left);
     return;
   }
@@ -442,7 +452,8 @@ void Leases::ChangeFirst(View& view, SessionId session, InodeId id) {
 Status Leases::Write(View& view, SessionId session, InodeId id, WriteKind kind) {
   if (kind == WriteKind::kResize) return Resize(view, session, id, std::nullopt);
   if (asked_.contains({session, id})) recalling_.at(id).written = true;
-  if (view.again() || Alone(session)) return {};
+  if (view.again() || Alone(session) || WritesRanges(session, id)) return {};
+  TRY(PauseWriters(view, {}, id));
   const LeaseMode held = table_.Held(session, id);
   const bool appends = kind == WriteKind::kAppend && held == LeaseMode::kExclusive;
   const bool merges = kind == WriteKind::kMerge && held == LeaseMode::kShared && asked_.contains({session, id});
@@ -452,13 +463,15 @@ Status Leases::Write(View& view, SessionId session, InodeId id, WriteKind kind) 
       conflicts.push_back({holder.session, id, LeaseMode::kNone});
   }
   if (conflicts.empty()) return {};
-  return view.Require([this, session, id, merges, wanted = Queued(view, {}, std::move(conflicts))]() mutable -> Task<Status> {
-    return RecallForWrite(session, id, merges, std::move(wanted));
-  });
+  return view.Require(
+      [this, session, id, merges, wanted = Queued(view, {}, std::move(conflicts))]() mutable -> Task<Status> {
+        return RecallForWrite(session, id, merges, std::move(wanted));
+      });
 }
 
 Status Leases::Resize(View& view, SessionId session, InodeId id, std::optional<uint64_t> truncates_to) {
   if (view.again() || Alone(session)) return {};
+  TRY(PauseWriters(view, {}, id, session));
   TRY(WaitIfCrowdIsAsked(view, id));
   std::vector<Wanted> conflicts;
   for (const LeaseHolder& holder : table_.Holders(id)) {
@@ -471,9 +484,10 @@ Status Leases::Resize(View& view, SessionId session, InodeId id, std::optional<u
     return {};
   }
   if (!truncates_to) return NeedRecall(view, SessionId(), std::move(conflicts));
-  return view.Require([this, id, mine = Truncation(*truncates_to, session), wanted = Queued(view, {}, std::move(conflicts))]() mutable {
-    return RecallForTruncation(id, mine, std::move(wanted));
-  });
+  return view.Require(
+      [this, id, mine = Truncation(*truncates_to, session), wanted = Queued(view, {}, std::move(conflicts))]() mutable {
+        return RecallForTruncation(id, mine, std::move(wanted));
+      });
 }
 
 Task<Status> Leases::RecallForTruncation(InodeId id, Truncation truncation, std::vector<Wanted> wanted) {
@@ -498,7 +512,8 @@ void Leases::WakeWaiters(HolderAndInode lease) {
 }
 
 void Leases::Renew(SessionId session, InodeId id) {
-  if (!table_.HasOtherHolder(session, id) && Takes(session)) Grant(session, id, LeaseMode::kExclusive);
+  if (!table_.HasOtherHolder(session, id) && Takes(session) && !WritesRanges(session, id))
+    Grant(session, id, LeaseMode::kExclusive);
 }
 
 Task<Status> Leases::RecallForWrite(SessionId session, InodeId id, bool merges, std::vector<Wanted> wanted) {
@@ -563,7 +578,8 @@ Task<void> Leases::AwaitHolders(std::vector<Wanted> wanted) {
 Status Leases::WaitIfCrowdIsAsked(View& view, InodeId id) {
   const auto crowded = [this, id]() -> WaitList* {
     const auto recalling = recalling_.find(id);
-    return recalling != recalling_.end() && recalling->second.holders > kFewAsked ? &recalling->second.few_left : nullptr;
+    return recalling != recalling_.end() && recalling->second.holders > kFewAsked ? &recalling->second.few_left
+                                                                                  : nullptr;
   };
   return crowded() ? view.Require([this, crowded] { return WaitIn(crowded); }) : Status();
 }
@@ -578,7 +594,8 @@ void Leases::AskFor(const std::vector<Wanted>& wanted) {
     queue_.Wake(one.inode, one.session);  // its client will ignore a lease that it has asked for until now
     const auto [place, first] = places.try_emplace(one.session, messages.size());
     if (first) messages.emplace_back();
-    messages[place->second].push_back(one);
+    const bool pauses = WritesRanges(one.session, one.inode);
+    messages[place->second].push_back(pauses ? Wanted{one.session, one.inode, LeaseMode::kShared} : one);
   }
   const auto ask = [this](std::vector<Wanted>& items) {
     const SessionId session = items.front().session;
@@ -699,6 +716,9 @@ bool Leases::Reclaim(SessionId session, const pb::OpenSessionRequest& request) {
     table_.Set(session, InodeId(id), LeaseMode::kExclusive);
     claimed_.emplace(session, InodeId(id));
   }
+  for (uint64_t id : request.ranged()) {
+    if (table_.Held(session, InodeId(id)) == LeaseMode::kExclusive) ranges_.AddUnknown(session, InodeId(id));
+  }
   return true;
 }
 
@@ -716,6 +736,7 @@ void Leases::Connected(SessionId session, Connection& connection) {
 void Leases::SessionEnded(SessionId session) {
   left_.erase(session);
   table_.DropSession(session);
+  ranges_.DropSession(session);
   claimed_.erase(claimed_.lower_bound({session, InodeId()}), claimed_.upper_bound({session, InodeId(UINT64_MAX)}));
   for (auto it = asked_.lower_bound({session, InodeId()}); it != asked_.end() && it->first.first == session;)
     EndAsking((it++)->first);

@@ -17,6 +17,7 @@
 #include "metaserver/sessions/contention.h"
 #include "metaserver/sessions/lease_queue.h"
 #include "metaserver/sessions/lease_table.h"
+#include "metaserver/sessions/range_table.h"
 #include "metaserver/sessions/small_changes.h"
 #include "metaserver/txn/applier.h"
 #include "metaserver/txn/component.h"
@@ -67,6 +68,9 @@ enum class WriteKind {
 //
 // An append lease is stored as an exclusive lease, alongside other clients' leases that are suspended for appends
 // (LeaseHolder::keeps_below). Its client treats it as a shared lease that also allows writing past the end of the file.
+//
+// A range lease lets a client buffer writes to some bytes of a file, while other clients write others
+// (leases_ranges.cc).
 //
 // A path lease covers only a directory's permissions and the places of its subdirectories. Clients get it while they
 // change the directory by turns (contention.h). It is stored as a shared lease that is suspended for all other names.
@@ -159,8 +163,11 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   // Returns whether the leases on the file allow that the session is writing it. Having no lease here does not rule
   // that out: a client that has not reconnected after a restart may still rely on its old one.
   bool MayBeWriting(SessionId session, InodeId id) {
-    return table_.Held(session, id) != LeaseMode::kShared && !table_.HasOtherHolder(session, id);
+    return WritesRanges(session, id) ||
+           (table_.Held(session, id) != LeaseMode::kShared && !table_.HasOtherHolder(session, id));
   }
+  // Returns whether the session may buffer writes under a range lease. Other sessions may then do so too.
+  bool WritesRanges(SessionId session, InodeId file) const { return ranges_.IsWriter(session, file); }
   // Returns whether the session may change the inode ahead of the metaserver, under a lease that a request to this
   // metaserver has brought. A lease that the client has merely claimed after a restart proves no right to the inode.
   bool WasGrantedExclusive(SessionId session, InodeId id) {
@@ -236,6 +243,12 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
                               pb::AcquireLeaseResponse& response);
   Task<Result<TxnId>> Delay(CallInfo info, const pb::DelayRecallRequest& request, pb::DelayRecallResponse& response);
   Task<Result<TxnId>> List(CallInfo info, const pb::ListLeasesRequest& request, pb::ListLeasesResponse& response);
+  // Grants as many of the request's ranges as are free, and returns their number. Returns 0 if the caller should take
+  // the whole file. `*shared` says that an earlier attempt has met another writer.
+  Result<uint32_t> GrantRanges(View& view, const pb::AcquireLeaseRequest& request, bool* shared);
+  bool HasOtherWriter(SessionId session, InodeId file);
+  // Makes the holders of range leases flush, except `spared`, and restarts the operation if there were any.
+  Status PauseWriters(View& view, SessionId waiting, InodeId file, SessionId spared = {});
   void Changed(const RecordChange& change) override;
   void SessionEnded(SessionId session);
   void Orphaned(InodeId id, bool keeps_none);
@@ -296,6 +309,7 @@ class Leases final : public Component, public RecordWatcher, CoreContext {
   ChunkHooks* chunks_ = nullptr;
   LeaseTable table_;
   LeaseQueue queue_;
+  RangeTable ranges_;
   std::function<void(SessionId, InodeId, LeaseMode)> on_returned_;
   // When a name change last conflicted with other clients' leases, per directory. Indexed by inode modulo the size, so
   // directories share entries.

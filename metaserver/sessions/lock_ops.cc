@@ -175,7 +175,7 @@ bool LockOps::MayKeep(SessionId session, InodeId inode) {
   const Session* asker = sessions_.Find(session);
   if (!asker || asker->ending || listing_ > 0) return false;
   return !Reclaiming() && leases_.Held(session, inode) == LeaseMode::kExclusive && !leases_.IsSharedLately(inode) &&
-         table_.IsAlone(inode, session);
+         !leases_.WritesRanges(session, inode) && table_.IsAlone(inode, session);
 }
 
 Task<Status> LockOps::AwaitTable(SessionId session, InodeId inode, SteadyTime deadline) {

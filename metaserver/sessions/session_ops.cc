@@ -119,6 +119,7 @@ Status SessionOps::TakePart(const std::shared_ptr<Connection>& connection, const
   parts.lists.mutable_known()->MergeFrom(part.known());
   parts.lists.mutable_shared()->MergeFrom(part.shared());
   parts.lists.mutable_exclusive()->MergeFrom(part.exclusive());
+  parts.lists.mutable_ranged()->MergeFrom(part.ranged());
   return {};
 }
 

@@ -139,6 +139,7 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   // Ends that record. Starts deleting the file if it has no name left, and nobody else holds it.
   void Disown(SessionId session, InodeId inode);
   KnownFiles& known() { return known_; }
+  const KnownFiles& known() const { return known_; }
   // Runs the OnClosed callbacks. Call when the session no longer has the file open for writing, though it may still
   // read it.
   void EndWriting(SessionId session, InodeId inode) const {

@@ -30,6 +30,9 @@ class ChunkHooks : public Component {
   // The caller must check permissions, and update the inode's times and change counter.
   virtual Status Truncate(View& view, InodeId id, uint64_t size) = 0;
 
+  // Clears any bytes that a dead client has left beyond the end of the file. That may restart the operation too.
+  virtual Status ClearEnd(View&, InodeId) { return {}; }
+
   // Allocates chunk 0 of a file that this operation has just created, permits the client to write it, and fills
   // `extent`. Returns false if that is not possible now, as with too few servers; the caller then creates the file
   // without a chunk. `spare`, if set, is a preallocated chunk to use if it is suitable (CreateRequest.spare_chunk).

@@ -53,6 +53,7 @@ Status CheckRegular(InodeId id, const pb::InodeRecord* inode) {
 template <typename Write>
 Status CheckExpected(View& view, Leases& leases, InodeId id, const Write& write, const pb::InodeRecord& inode) {
   if (write.expected_change() == 0 || view.again()) return {};
+  if (write.ranged() && leases.WritesRanges(view.session(), id)) return {};
   const uint64_t foreign = write.expected_foreign_change();
   const bool same = write.expected_change() == inode.change() ||
                     (write.expected_change() == inode.change() - 1 && IsPresumedWrittenBy(view.author(), inode));
@@ -440,7 +441,10 @@ Status DataOps::NoteChunks(View& view, const pb::CommitWriteRequest& request, ui
     const bool is_inside = record && record->written() && size >= (told.index() + 1) * kChunkSize;
     if (record && told.torn() && !is_inside) view.MutableChunk(chunk)->set_torn(true);
     if (record) NoteChanged(view, chunk, *record);
-    if (told.has_blocks()) {
+    // Under range leases the count only grows, but another writer may have committed a later one.
+    const bool is_old =
+        record && record->blocks() > told.blocks() && leases_.WritesRanges(view.session(), InodeId(request.inode()));
+    if (told.has_blocks() && !is_old) {
       TRY(CountBlocks(view, chunk, std::min(told.blocks(), kBlocksOfChunk)));
     }
   }
@@ -477,13 +481,15 @@ Status DataOps::CommitWrite(View& view, const pb::CommitWriteRequest& request, p
     view.OnApplied(
         [this, session = view.session(), size = changed->size()](TxnId) { chains_.Wrote(session, size, Now()); });
   const int64_t ctime_ns = changed->ctime_ns();
+  // Under range leases, another client may have committed a later write. Both times are then that write's.
+  const bool follows_write = changed->mtime_ns() == ctime_ns && leases_.WritesRanges(view.session(), id);
   TouchModified(view, changed);
   view.MarkWritten(id);
   // Use the time of the write, not of this commit, for mtime and ctime, since the client has already reported that time
   // to programs.
   if (request.mtime_ns()) {
     changed->set_ctime_ns(std::max(ctime_ns, request.mtime_ns()));
-    changed->set_mtime_ns(request.mtime_ns());
+    changed->set_mtime_ns(follows_write ? changed->ctime_ns() : request.mtime_ns());
   }
   if (request.kill_suid_sgid()) ClearSetIds(request.caller(), changed);
   TRY(FillAttrAndXattrs(view, request.caller(), id, *changed, response.mutable_attr()));

@@ -131,6 +131,7 @@ Status Overwriters::Presume(View& view, const pb::Caller& writer, Open open) {
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(open.file));
   if (IsGone(inode)) return {};
   view.ActFor(&writer);
+  view.LeaveCaches();  // only holders of range leases may be there, and they cache no times
   TouchPresumed(view, view.MutableInode(open.file));
   view.MarkWritten(open.file);
   return {};

@@ -15,6 +15,7 @@
 #include "metaserver/recovery/recovery.h"
 #include "metaserver/registry/chunkservers.h"
 #include "metaserver/registry/room.h"
+#include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/transfers/repair.h"
 #include "metaserver/txn/background.h"
@@ -106,13 +107,21 @@ bool Truncator::MayBeMissed(const pb::ChunkRecord& record) const {
   });
 }
 
+// The uncommitted bytes of a live holder of a range lease can't be told from a dead one's, so both stay. That is right:
+// nobody has been told the file's size since the dead one began to write.
+bool Truncator::NeedsClearing(InodeId file, const pb::ChunkRecord* record) const {
+  return record && writers_.MayBeTorn(*record) && std::ranges::none_of(record->writers(), [&](uint64_t writer) {
+           return leases_.WritesRanges(SessionId(writer), file);
+         });
+}
+
 Status Truncator::ClearTorn(View& view, InodeId id, uint64_t index) {
   if (view.again()) return {};  // a replay: the clearing became durable before the original request ran
   TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
   if (!inode || inode->extents() == 0) return {};
   ChunkId chunk;
   TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunkAt(id, index, &chunk));
-  if (!record || !writers_.MayBeTorn(*record) || MayBeMissed(*record)) return {};
+  if (!NeedsClearing(id, record) || MayBeMissed(*record)) return {};
   const uint64_t size = inode->size();
   if (!HoldsBytes(*record, index, size)) {
     return view.Require([this, id, index]() -> Task<Status> { return DropTorn(id, index); });
@@ -136,7 +145,7 @@ Task<Status> Truncator::DropTorn(InodeId id, uint64_t index) {
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
     if (!inode) return {};
     TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunkAt(id, index));
-    if (!record || !writers_.MayBeTorn(*record) || HoldsBytes(*record, index, inode->size())) return {};
+    if (!NeedsClearing(id, record) || HoldsBytes(*record, index, inode->size())) return {};
     TRY(records_.DropExtent(view, id, index));
     auto* changed = view.MutableInode(id);
     changed->set_change(changed->change() + 1);

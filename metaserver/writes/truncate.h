@@ -10,6 +10,7 @@
 namespace shoal::meta {
 
 class CopyOnWrite;
+class Leases;
 class Recovery;
 class Repairer;
 
@@ -22,9 +23,14 @@ class Repairer;
 // after a restart. Namespace thread; owner: ChunkService.
 class Truncator : ChunkContext {
  public:
-  Truncator(const ChunkContext& context, BusyTable& busy, Recovery& recovery, Repairer& repairer,
+  Truncator(const ChunkContext& context, BusyTable& busy, const Leases& leases, Recovery& recovery, Repairer& repairer,
             CopyOnWrite& copy_on_write)
-      : ChunkContext(context), busy_(busy), recovery_(recovery), repairer_(repairer), copy_on_write_(copy_on_write) {}
+      : ChunkContext(context),
+        busy_(busy),
+        leases_(leases),
+        recovery_(recovery),
+        repairer_(repairer),
+        copy_on_write_(copy_on_write) {}
   // Sets the file's size, and deletes the data beyond it. Implements ChunkHooks::Truncate, which lists the caller's
   // duties.
   Status Truncate(View& view, InodeId id, uint64_t size);
@@ -35,7 +41,7 @@ class Truncator : ChunkContext {
   // Clears the bytes that a dead client may have written to the chunk at `index` without committing the new size. They
   // lie beyond the end of the file, where POSIX promises zeros if the file grows. Zeroes them, or deletes the chunk if
   // it holds none of the file's data. Call inside an operation, before permitting a write to the chunk. Requires that
-  // the requesting client has committed all its own writes there.
+  // the requesting client has committed all its own writes there. Does nothing while others may write there too.
   Status ClearTorn(View& view, InodeId id, uint64_t index);
   // Clears any bytes that a dead client left beyond the end of the file, in the chunk that holds the end (see
   // ClearTorn). Call before the file grows.
@@ -80,10 +86,12 @@ class Truncator : ChunkContext {
   // Returns true if a writer of the chunk has not reconnected since the metaserver restarted. Bytes beyond the end of
   // the file may then be committed ones, whose commit was lost in a power cut and has yet to be replayed.
   bool MayBeMissed(const pb::ChunkRecord& record) const;
+  bool NeedsClearing(InodeId file, const pb::ChunkRecord* record) const;
   Task<Status> DropTorn(InodeId id, uint64_t index);
   Status Commit(View& view, const Job& job);
 
   BusyTable& busy_;
+  const Leases& leases_;
   Recovery& recovery_;
   Repairer& repairer_;
   CopyOnWrite& copy_on_write_;

@@ -270,6 +270,24 @@ def with_owners(chance: random.Random, plan: Plan) -> Plan:
     return _adding(plan._replace(shape=plan.shape._replace(owners=True)), spread, chance)
 
 
+def with_teams(chance: random.Random, plan: Plan) -> Plan:
+    """Adds teams of clients that write one file at once, and are at it when a fault strikes or ends.
+
+    Where a team has only two members, the third client reads or takes a snapshot meanwhile.
+    """
+    times = [chance.uniform(0, FIRST_FAULT - 2)]
+    for fault in plan.faults:
+        times += [fault.at - chance.expovariate(5), fault.at + chance.choice([1, fault.lasts])]
+    calls = list(plan.calls)
+    for at in times:
+        file, third = chance.randrange(1000), chance.choice(["interleave"] * 3 + ["read", "read", "snapshot"])
+        members = zip(["interleave", "interleave", third], chance.sample(range(CLIENTS), CLIENTS), strict=True)
+        for kind, client in members:
+            delay = chance.expovariate(200 if kind == "interleave" else 10)
+            calls.append(Call(len(calls) + 1, kind, client, file, round(at + delay, 4)))
+    return plan._replace(calls=calls)
+
+
 def with_cluster_backups(chance: random.Random, plan: Plan) -> Plan:
     """Turns on frequent metadata backups to the chunkservers. With standbys, may also add a restore from them."""
     plan.shape.environment[BACKUP_EVERY] = chance.choice(["5s", "20s"])
@@ -289,7 +307,7 @@ def plan_of_seed(seed: int) -> Plan:
     quiet = all(fault.kind in (*STORAGE_KINDS, "restore") for fault in faults) and chance.random() < 0.5
     plan = Plan(seed, shape, faults, draw_calls(chance, faults, weights, quiet))
     additions = {"backups": with_cluster_backups, "feeds": with_feeds, "caches": with_caches, "retention": with_retention}
-    additions["distance"] = with_distance
+    additions |= {"distance": with_distance, "teams": with_teams}
     for name, add in additions.items():
         if (chance := random.Random(f"{seed} {name}")).random() < 0.4:
             plan = add(chance, plan)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 import shoal
 import world
 from support.wait import holds_within
-from history import area_calls, caches, conduct, feeds, file_calls, owner_calls, tree_calls, verdict
+from history import area_calls, caches, conduct, feeds, file_calls, owner_calls, team_calls, tree_calls, verdict
 from history.checker import Checker
 from history.file_calls import COLD, Busy, Turn
 from history.model import File
@@ -32,7 +32,7 @@ TWO_CHUNKS = [*range(4), *range(CELLS_PER_CHUNK, CELLS_PER_CHUNK + 4)]
 
 
 def _function(kind: str) -> Callable[[Turn], None]:
-    functions = vars(tree_calls) | vars(area_calls) | vars(owner_calls) | vars(file_calls)
+    functions = vars(team_calls) | vars(tree_calls) | vars(area_calls) | vars(owner_calls) | vars(file_calls)
     function: Callable[[Turn], None] = functions[kind.replace("-", "_")]
     return function
 

@@ -152,6 +152,15 @@ TEST_F(WriteOrderTest, WhatItRemembersIsBounded) {
   EXPECT_EQ(order_.Admit(FromClient(1, 99 + 2 * WriteOrder::kMaxSessions), Some())->job, nullptr);
 }
 
+TEST_F(WriteOrderTest, AnOutdatedWriteIsRefusedHoweverManySessionsHaveWrittenSince) {
+  ASSERT_TRUE(order_.Admit(FromClient(2, 1, 11), Some()));
+  for (uint64_t session = 2; session < 2 + 2 * WriteOrder::kMaxLeases; ++session) {
+    ASSERT_TRUE(order_.Admit(FromClient(1, session, 12), Some()));
+    ApplyAll(order_);
+    ASSERT_FALSE(order_.Admit(FromClient(1, 1, 10), Some())) << session;
+  }
+}
+
 TEST_F(WriteOrderTest, TooManyOutOfOrder) {
   for (uint64_t i = 0; i < WriteOrder::kMaxWaiting; ++i) ASSERT_TRUE(order_.Admit(Numbered(10 + i), Some()));
   EXPECT_FALSE(order_.Admit(Numbered(5), Some()).has_value());

@@ -1,4 +1,4 @@
-shoal_test(client_gather_test SOURCES gather_test.cc stride_test.cc LIBS shoal_client)
+shoal_test(client_gather_test SOURCES gather_test.cc range_plan_test.cc stride_test.cc LIBS shoal_client)
 shoal_test(client_inode_state_test SOURCES inode_state_test.cc LIBS shoal_client)
 shoal_test(client_coded_test SOURCES coded_test.cc LIBS shoal_client)
 shoal_test(client_loss_test SOURCES loss_test.cc LIBS shoal_client)
@@ -25,7 +25,7 @@ shoal_test(client_rights_test SOURCES rights_test.cc root_squash_test.cc LIBS sh
 shoal_test(client_succession_test SOURCES journal_test.cc succession_test.cc succession_model_test.cc
   LIBS shoal_client shoal_metaserver shoal_chunkserver TIMEOUT 240)
 shoal_test(client_full_test SOURCES full_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
-shoal_test(client_torn_test SOURCES torn_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
+shoal_test(client_torn_test SOURCES range_leases_test.cc torn_test.cc LIBS shoal_client shoal_metaserver shoal_chunkserver)
 shoal_test(client_mirror_test SOURCES mirror_test.cc mirror_mistakes_test.cc LIBS shoal_api shoal_metaserver shoal_chunkserver TIMEOUT 240)
 shoal_test(client_api_test SOURCES api_calls_test.cc api_test.cc api_trees_test.cc LIBS shoal_api shoal_metaserver shoal_chunkserver)
 

@@ -7,7 +7,7 @@ shoal_test(metaserver_life_test SOURCES applier_test.cc crowds_test.cc fields_te
 shoal_add_test(metaserver_life_test_caps ENVIRONMENT SHOAL_TEST_CAPS=1
   COMMAND ${CMAKE_BINARY_DIR}/bin/tests/metaserver_life_test --gtest_filter=CrowdsTest.ASnapshotAsks*:HandInTest.*)
 shoal_test(metaserver_journal_test SOURCES events/history_test.cc events/journal_test.cc events/see_test.cc LIBS ${libs})
-shoal_test(metaserver_state_test SOURCES admin/backups_test.cc admin/scrubber_test.cc backup/backup_test.cc backup/repair_test.cc backup/restore_test.cc check/areas_test.cc check/check_test.cc check/file_walk_test.cc contention_test.cc features_test.cc parents_test.cc snapshot_retention_test.cc trash_shares_test.cc LIBS ${libs} leveldb)
+shoal_test(metaserver_state_test SOURCES admin/backups_test.cc admin/scrubber_test.cc backup/backup_test.cc backup/repair_test.cc backup/restore_test.cc check/areas_test.cc check/check_test.cc check/file_walk_test.cc contention_test.cc features_test.cc parents_test.cc range_table_test.cc snapshot_retention_test.cc trash_shares_test.cc LIBS ${libs} leveldb)
 # LevelDB on a file system in memory. As metaserver/db/meta_env.cc: without RTTI.
 add_library(shoal_files_env STATIC files_env.cc)
 target_link_libraries(shoal_files_env PUBLIC shoal_common PRIVATE leveldb)

@@ -20,6 +20,7 @@ using FieldPath = std::vector<const Field*>;
 // spaces.
 inline const std::map<std::string, std::string> kNoInodes = {
     {"Atime", "atime_ns"},
+    {"Ranges", "offset length stride count"},
     {"BlameRequest", "from to"},
     {"Caller",
      "slot sequence uid gid groups early after now_ns capabilities mapped_users mapped_groups snapshot root generation "
