@@ -294,6 +294,10 @@ Task<Result<Attr>> Engine::Link(const Cred& cred, InodeId inode, InodeId new_par
   FillText(request.mutable_new_name(), new_name);
   if (std::optional<Attr> early = impl_->early.Link(impl_->core.session.Acting(cred), request))
     co_return std::move(*early);
+  // The metaserver checks the file against the quota that it enters, and so must know its size.
+  if (!impl_->core.credit.IsSameQuota(inode, new_parent)) {
+    CO_TRY(co_await impl_->writer.FlushIfDirty(inode));
+  }
   const NameChanges::Request change(impl_->names, new_parent, new_name);
   Result<pb::AttrResponse> response =
       co_await impl_->core.session.Call<pb::AttrResponse>(pb::LINK, request, cred, CallKind::kMutate);

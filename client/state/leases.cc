@@ -103,6 +103,12 @@ bool LeaseBook::Learn(const Attr& attr, uint64_t since) {
 void LeaseBook::SetAttr(Held& held, const Attr& attr) {
   const bool is_new =
       attr.xattrs && (!held.attr.xattrs || held.attr.xattrs->MemoryBytes() < attr.xattrs->MemoryBytes());
+  // A file counts where its first name is. That may change when it gets that name, or loses one of several.
+  const bool may_move = held.attr.inode && attr.nlink > 0 && (held.attr.nlink == 0 || attr.nlink < held.attr.nlink);
+  if (may_move && !held.directory) {
+    held.quota.reset();
+    quotas_changed_ = ++clock_;
+  }
   held.attr = attr;
   if (!is_new) return;
   xattr_bytes_ += xattrs_.emplace_back(attr.inode, attr.xattrs->MemoryBytes()).second;

@@ -70,12 +70,18 @@ Usage Usage::Of(const pb::InodeRecord* inode) {
 }
 
 Usage Usage::Of(const pb::Usage& stored) {
-  return {stored.bytes(), stored.files(), stored.directories(), stored.allocated_bytes(), stored.other_bytes()};
+  return {stored.bytes(),           stored.files(),       stored.directories(),
+          stored.allocated_bytes(), stored.other_bytes(), stored.excess()};
 }
 
 void Usage::Add(const Usage& other, int sign) {
-  for (const auto sum :
-       {&Usage::bytes, &Usage::files, &Usage::directories, &Usage::allocated_bytes, &Usage::other_bytes}) {
+  __extension__ using Wide = __int128;
+  constexpr Wide kUnit = Wide{1} << 62;
+  const Wide total = bytes + excess * kUnit + sign * (other.bytes + other.excess * kUnit);
+  const auto units = static_cast<int64_t>(total / kUnit);
+  excess = units - std::clamp<int64_t>(units, -1, 1);
+  bytes = static_cast<int64_t>(total - excess * kUnit);
+  for (const auto sum : {&Usage::files, &Usage::directories, &Usage::allocated_bytes, &Usage::other_bytes}) {
     const uint64_t term = static_cast<uint64_t>(sign) * static_cast<uint64_t>(other.*sum);
     this->*sum = static_cast<int64_t>(static_cast<uint64_t>(this->*sum) + term);
   }
@@ -85,6 +91,7 @@ void Usage::AddTo(pb::Usage* stored) const {
   Usage sum = Of(*stored);
   sum.Add(*this);
   stored->set_bytes(sum.bytes);
+  stored->set_excess(sum.excess);
   stored->set_files(sum.files);
   stored->set_directories(sum.directories);
   stored->set_allocated_bytes(sum.allocated_bytes);
@@ -95,6 +102,7 @@ void Usage::AddTo(pb::OwnerRecord* stored) const {
   Usage sum = Of(*stored);
   sum.Add(*this);
   stored->set_bytes(sum.bytes);
+  stored->set_excess(sum.excess);
   stored->set_files(sum.files);
 }
 

@@ -9,20 +9,22 @@
 
 namespace shoal::meta {
 
-// The amounts that a quota counts, with the fields of pb::Usage. Sums wrap around, since the sizes of a few sparse
-// files can overflow 64 bits.
+// The amounts that a quota counts, with the fields of pb::Usage. The sizes of a few sparse files can overflow 64 bits,
+// so Add moves whole units of 4 EiB from `bytes` to `excess`. What it leaves is still over any sensible limit.
 struct Usage {
-  int64_t bytes = 0, files = 0, directories = 0, allocated_bytes = 0, other_bytes = 0;
+  int64_t bytes = 0, files = 0, directories = 0, allocated_bytes = 0, other_bytes = 0, excess = 0;
 
   // Returns what the inode adds to a quota's usage: zero if it is null, or exists only in the trash.
   static Usage Of(const pb::InodeRecord* inode);
   static Usage Of(const pb::Usage& stored);
-  static Usage Of(const pb::OwnerRecord& stored) { return {stored.bytes(), stored.files()}; }
+  static Usage Of(const pb::OwnerRecord& stored) {
+    return {.bytes = stored.bytes(), .files = stored.files(), .excess = stored.excess()};
+  }
   void Add(const Usage& other, int sign = 1);
   void AddTo(pb::Usage* stored) const;
   void AddTo(pb::OwnerRecord* stored) const;
   // Returns only the fields that are counted per user and group: bytes and files.
-  Usage ForOwner() const { return {bytes, files}; }
+  Usage ForOwner() const { return {.bytes = bytes, .files = files, .excess = excess}; }
   bool operator==(const Usage&) const = default;
 };
 
