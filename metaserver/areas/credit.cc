@@ -26,6 +26,7 @@ constexpr uint64_t kShareOfFree = 8;
 // counts against its quota. So for this long after the unlink of an open file, a request over the quota is retried
 // instead of refused.
 constexpr Duration kCloseLag = 250ms;
+constexpr Duration kIdleAfter = 3s;  // a client that writes commits at least once a second
 
 uint64_t Less(uint64_t amount, uint64_t taken) { return amount - std::min(amount, taken); }
 uint64_t Growth(int64_t change) { return static_cast<uint64_t>(std::max<int64_t>(change, 0)); }
@@ -133,6 +134,7 @@ Status CreditLedger::Charge(View& view, std::vector<UsageChange> changes) {
   }
   const SessionId payer = view.prepaid() ? view.session() : SessionId();
   view.OnApplied([this, payer, changes = std::move(changes)](TxnId) {
+    if (const auto active = active_.find(payer); active != active_.end()) active->second = Now();
     for (const UsageChange& change : changes) {
       if (change.orphans) orphaned_[change.account.quota] = Now();
       // Deduct the growth from the client's prepaid share (credit) of the quota as a whole, but not from its share of a
@@ -213,6 +215,7 @@ Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, cons
   response->set_files(all.files);
   response->set_epoch(epoch_);
   view.OnApplied([this, id = session->id, all, accounts = std::move(accounts)](TxnId) {
+    active_[id] = Now();
     for (const Account& account : accounts) {
       Amount& held = credit_[account][id];
       held = {held.bytes + all.bytes, held.files + all.files};
@@ -224,6 +227,13 @@ Status CreditLedger::Grant(View& view, const pb::GetCreditRequest& request, cons
 // ---- recalls ----
 
 void CreditLedger::AssumeCredit(SessionId id) { credit_[kAnyAccount][id] = {kCreditBytes, kCreditFiles}; }
+
+void CreditLedger::RecallIdle() {
+  const SteadyTime idle_before = Now() - kIdleAfter;
+  for (const auto& [id, since] : active_) {
+    if (since < idle_before && !recalls_.contains(id)) BeginRecall(id, false);
+  }
+}
 
 void CreditLedger::QuotaChanged(uint64_t quota) {
   for (const auto& [id, session] : sessions_.all()) {
@@ -304,6 +314,7 @@ Task<void> CreditLedger::RunRecall(SessionId id) {
 }
 
 void CreditLedger::Forget(SessionId id) {
+  active_.erase(id);
   for (auto& [account, holders] : credit_) holders.erase(id);
   std::erase_if(credit_, [](const auto& entry) { return entry.second.empty(); });
 }

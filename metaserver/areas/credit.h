@@ -43,6 +43,8 @@ class CreditLedger {
   // Recalls the shares of `quota` that clients hold (credit), and waits until its usage includes all that they had
   // buffered.
   Task<Status> RecallAll(uint64_t quota) { return RecallHolders({quota}, {1, 1}); }
+  // Recalls the credit of clients that have stopped spending it, so that nobody need wait for them if they fall silent.
+  void RecallIdle();
   // Makes all clients flush their buffered changes, and waits for them. Fails with kTimeout at `deadline`.
   Task<Status> FlushClients(SteadyTime deadline);
 
@@ -93,6 +95,7 @@ class CreditLedger {
   const AreaTable& areas_;
   const HandIn& hand_in_;
   std::map<Account, std::unordered_map<SessionId, Amount>> credit_;
+  std::unordered_map<SessionId, SteadyTime> active_;  // when each holder last got or spent credit
   std::unordered_map<SessionId, Recall> recalls_;
   std::vector<SessionId> starting_;  // sessions in `recalls_` whose recall StartRecalls has yet to start
   // Quota id -> when a file in that quota was last removed while still open.

@@ -21,7 +21,7 @@ AreaService::AreaService(const Environment& env, const Namespace& ns, FileSystem
       hand_in_(hand_in),
       client_keys_(client_keys),
       background_(env.loop, ns.driver, [this] { Tick(); }),
-      clients_(background_, ns.driver, ns.sessions, ns.leases),
+      clients_(background_, ns.driver, ns.sessions, ns.leases, client_keys),
       credit_(background_, ns.driver, ns.sessions, clients_, areas_, hand_in, env.metrics),
       first_count_(background_, ns.driver, ns.commit, areas_, db),
       area_ops_(env.loop, ns, areas_, journal, credit_, first_count_),
@@ -67,6 +67,7 @@ void AreaService::Tick() {
   if (noting_time_.due <= Now() && clock_.IsNoteDue({}, busy) && !ns_.mode.read_only())
     background_.Spawn(Run(&noting_time_));
   if (areas_.all().empty() && areas_.snapshots().empty() && !owner_ops_.HasEnded()) return;
+  credit_.RecallIdle();
   for (Chore& chore : chores_) {
     if (chore.due <= Now()) background_.Spawn(Run(&chore));
   }

@@ -18,7 +18,7 @@ Task<Status> ClientCalls::WriteOut(SessionId id, pb::Method method, const Messag
   Outcome own;
   Outcome& outcome = attempt ? *attempt : own;
   while (Session* session = sessions_.Find(id)) {
-    if (session->rights && session->rights->read_only()) break;
+    if (keys_.IsReadOnly(*session)) break;
     if (outcome && outcome->succeeded()) break;
     if (background_.stopping()) co_return Fail(ErrorCode::kCancelled, "the metaserver is stopping");
     if (Now() >= deadline) {

@@ -4,6 +4,7 @@
 #include <memory>
 #include <optional>
 
+#include "metaserver/sessions/client_keys.h"
 #include "metaserver/sessions/leases.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/txn/background.h"
@@ -24,8 +25,8 @@ class ClientCalls {
   };
   using Outcome = std::shared_ptr<Ending>;
 
-  ClientCalls(Background& background, Driver& driver, Sessions& sessions, Leases& leases)
-      : background_(background), driver_(driver), sessions_(sessions), leases_(leases) {}
+  ClientCalls(Background& background, Driver& driver, Sessions& sessions, Leases& leases, const ClientKeys& keys)
+      : background_(background), driver_(driver), sessions_(sessions), leases_(leases), keys_(keys) {}
 
   // Sends a request that makes the client flush its buffered changes, and waits for it. A client with a read-only key
   // is not asked. `request` must outlive the call. `attempt`, if given, keeps the attempt that is under way at the
@@ -45,6 +46,7 @@ class ClientCalls {
   Driver& driver_;
   Sessions& sessions_;
   Leases& leases_;
+  const ClientKeys& keys_;
 };
 
 }  // namespace shoal::meta

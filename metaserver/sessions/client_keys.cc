@@ -102,6 +102,12 @@ Task<Status> ClientKeys::Start() {
 
 // ---- which keys are valid ----
 
+bool ClientKeys::IsReadOnly(const Session& session) const {
+  if (session.rights) return session.rights->read_only();
+  const auto key = keys_.find(session.client_key);
+  return key != keys_.end() && key->second.record.rights().read_only();
+}
+
 Status ClientKeys::Check(const pb::ClientRights& rights) {
   if (rights.lender() && rights.serial() == kSerialOfClusterLoans) return {};
   const auto found = keys_.find(rights.serial());

@@ -53,6 +53,8 @@ class ClientKeys final : public Component, CoreContext {
   // Forgets a removed chunkserver, so that a rotation of the cluster key does not wait for it.
   void ForgetServer(uint32_t server) { servers_.erase(server); }
   void FillRules(pb::PassRules* rules) const;
+  // Returns whether the session's key is read-only, even if its client has not reconnected since a restart.
+  bool IsReadOnly(const Session& session) const;
 
  private:
   struct Entry {
