@@ -132,7 +132,7 @@ struct Shared : std::enable_shared_from_this<Shared> {
   std::atomic<bool> ended{false};
   std::atomic<bool> left{false};  // there is no FileSystem any more, but files
   std::atomic<bool> flush_on_close{true};
-  std::atomic<bool> atime{false};                            // see FileSystem::SetAtime
+  std::atomic<bool> atime{true};                             // see FileSystem::SetAtime
   std::atomic<std::optional<uint32_t>> umask{std::nullopt};  // see FileSystem::SetUmask
   ClosingFiles closing;
   std::mutex mutex;  // guards the next

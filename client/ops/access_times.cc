@@ -18,7 +18,7 @@ void AccessTimes::NoteRead(Handle& handle) {
   const int64_t now = core_.session.Clock();
   if (now - handle.read_noted_ns_ < kDayNs) return;
   handle.read_noted_ns_ = now;
-  if ((handle.flags() & O_NOATIME) || !core_.may_write || core_.stopping || core_.IsVirtual(handle.inode())) return;
+  if ((handle.flags() & O_NOATIME) || core_.is_frozen || core_.stopping || core_.IsVirtual(handle.inode())) return;
   const Attr attr = WithLocal(*handle.state(), handle.state()->attr);
   if (attr.atime_ns > std::max(attr.mtime_ns, attr.ctime_ns) && !IsDayOld(attr)) return;
   waiting_[handle.inode()] = now;
@@ -28,7 +28,7 @@ void AccessTimes::NoteRead(Handle& handle) {
 }
 
 bool AccessTimes::IsDayOld(const Attr& attr) const {
-  return core_.may_write && !Find(attr.inode) && attr.atime_ns < core_.session.Clock() - kDayNs;
+  return !core_.is_frozen && !Find(attr.inode) && attr.atime_ns < core_.session.Clock() - kDayNs;
 }
 
 Task<void> AccessTimes::Flush() {
@@ -70,7 +70,7 @@ Task<void> AccessTimes::Touch(InodeId inode, int64_t atime_ns) {
 // Sends the access times as root, in one request. If the client's key maps root to
 // another user, such a batch does not need that user's permission to reach the files.
 Task<void> AccessTimes::Send(Batch batch) {
-  if (!core_.may_write) co_return;
+  if (core_.is_frozen) co_return;
   const Cred cred;
   pb::SetAttrRequest request;
   request.set_hurried(!sending_);

@@ -26,10 +26,10 @@ class AccessTimes {
   void UseForMount(std::function<void(InodeId)> sending) { sending_ = std::move(sending); }
 
   // Records a read through `handle`, and queues an update of the access time if one is due. Checks each handle at most
-  // once a day. Does nothing in snapshots, with O_NOATIME, or if this client may not write.
+  // once a day. Does nothing in snapshots, with O_NOATIME, or while the file system is read-only.
   void NoteRead(Handle& handle);
   // Returns whether a read would update the access time because of its age: the time is over a day old, no update is
-  // queued, and this client may write.
+  // queued, and the file system is not read-only.
   bool IsDayOld(const Attr& attr) const;
   // Returns the inode's access time that is queued for sending, in nanoseconds, or null if there is none.
   const int64_t* Find(InodeId inode) const {

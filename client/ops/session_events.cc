@@ -107,6 +107,7 @@ void EngineImpl::HearMode(Request request) {
   // When erasure coding is first enabled, flush the buffered writes (below). The client thereby gets permission to
   // write their chunks before the metaserver starts to erasure-code those chunks.
   const bool first_code = notice.has_codes() && !std::exchange(core.has_codes, true);
+  core.is_frozen = notice.read_only();
   if (notice.read_only()) {
     Status refusal = Fail(ErrorCode::kReadOnly, "the file system is read-only: " + notice.reason());
     if (core.may_write || core.may_write.error().message != refusal.error().message)

@@ -49,7 +49,8 @@ struct Core {
   bool stopping = false;
   // True while this process takes over a mount from its predecessor, until Engine::Proceed. Writes wait meanwhile.
   bool inheriting = false;
-  Status may_write;  // an error if the file system or the client's key is read-only
+  Status may_write;        // an error if the file system or the client's key is read-only
+  bool is_frozen = false;  // the file system is read-only for all clients
   FreeSpace space;
   ProcessActivity activity;
   QuotaCredit credit{session, leases};

@@ -17,7 +17,8 @@ uint32_t TraitsOf(pb::Method method) {
 
     case pb::LOOKUP: return kForClients | kReadsSnapshots;
     case pb::GET_ATTR: return kForClients | kReadsSnapshots;
-    case pb::SET_ATTR: return kForWriters | kChanges | kHandedIn | kRepeatable | kMayDiscard;
+    case pb::SET_ATTR:  // a read-only key may only report its reads
+      return kForClients | kChanges | kHandedIn | kRepeatable | kMayDiscard;
     case pb::CREATE: return kForWriters | kChanges | kHandedIn | kOpens;
     case pb::MKDIR: return kForWriters | kChanges | kHandedIn;
     case pb::MKNOD: return kForWriters | kChanges | kHandedIn;

@@ -100,7 +100,7 @@ MountFs::MountFs(EventLoop& loop, client::Engine& engine, Ledger& ledger, const 
       ledger_(ledger),
       options_(options),
       metrics_(metrics),
-      keeps_atimes_(!options.noatime && !options.read_only),
+      keeps_atimes_(!options.noatime),
       nodes_(ledger),
       caches_(*this),
       sizes_(*this),

@@ -514,9 +514,8 @@ void MountProcess::LookAround() {
   for (size_t i = 0; i < std::min(mounts.size(), kMaxNamed); ++i) name += (i ? ", " : "") + mounts[i].mountpoint;
   if (mounts.size() > kMaxNamed) name += " and " + std::to_string(mounts.size() - kMaxNamed) + " more";
   if (name != std::exchange(places_, name)) engine_->SetName("mount:" + name);
-  fs_->KeepAtimes(std::ranges::any_of(mounts, [](const MountEntry& mount) {
-    return !mount.options.starts_with("ro") && mount.options.find("noatime") == std::string::npos;
-  }));
+  fs_->KeepAtimes(
+      std::ranges::any_of(mounts, [](const MountEntry& mount) { return !mount.options.contains("noatime"); }));
 }
 
 Task<Status> MountProcess::SyncLast() {

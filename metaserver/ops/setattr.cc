@@ -94,12 +94,14 @@ Status LazyAtimes(const Namespace& ns, View& view, const Request& request, pb::A
     const InodeId id(one.inode());
     TRY_ASSIGN(const bool within, IsInRoot(view, view.caller(), id));
     TRY_ASSIGN(const pb::InodeRecord* inode, view.GetInode(id));
-    if (!within || !inode || one.atime_ns() <= inode->atime_ns()) continue;
+    // A reader who may change nothing must not keep a file from ageing by a time in the future.
+    const int64_t atime_ns = view.caller().read_only() ? std::min(one.atime_ns(), view.now_ns()) : one.atime_ns();
+    if (!within || !inode || atime_ns <= inode->atime_ns()) continue;
     if (!CheckMayHaveRead(ns, view, id, *inode)) continue;
-    const bool leaves_caches = IsNearlyRight(*inode, one.atime_ns());
+    const bool leaves_caches = IsNearlyRight(*inode, atime_ns);
     if (!leaves_caches && request.hurried()) ns.leases.ChangeFirst(view, view.session(), id);
     nearly_right &= leaves_caches;
-    view.MutableInode(id)->set_atime_ns(one.atime_ns());
+    view.MutableInode(id)->set_atime_ns(atime_ns);
     response.add_touched(id.value);
   }
   if (nearly_right) view.LeaveCaches();
@@ -141,6 +143,7 @@ void ApplyTimes(int64_t now, const Request& request, pb::InodeRecord* inode) {
 
 Status SetAttr(const Namespace& ns, View& view, const Request& request, pb::AttrResponse& response) {
   if (!request.atimes().empty()) return LazyAtimes(ns, view, request, response);
+  if (view.caller().read_only()) return Fail(ErrorCode::kReadOnly, "the client's key is read-only");
   const InodeId id(request.inode());
   const pb::Caller& caller = view.caller();
   TRY_ASSIGN(const pb::InodeRecord* inode, NeedInode(view, id));

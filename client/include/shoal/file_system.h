@@ -195,7 +195,7 @@ class SHOAL_API FileSystem {
   // Disconnect has returned, which also report the first error of such files. Default: true; Share passes it on.
   void SetFlushOnClose(bool flush);
   // True: reading or copying a file updates its access time, as with the mount option relatime. No read waits for that.
-  // Default: false; Share passes it on.
+  // Default: true; Share passes it on.
   void SetAtime(bool update);
   // The permission bits that new files and directories don't get, unless their directory has a default ACL. Default
   // (nullopt): the process's umask at the time of each call. Share passes it on.

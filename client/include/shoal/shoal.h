@@ -81,7 +81,7 @@ shoal_options* shoal_options_new(void);
  *   flush_on_close  default 1. With 0 shoal_close does not wait for the chunkservers, as on a mount: for many small
  *                 files. Their data can be lost if this process dies before shoal_sync or shoal_disconnect returns.
  *                 Those calls also report the first write error of such files
- *   atime         default 0. With 1 reading or copying a file updates its access time, as relatime does on a mount
+ *   atime         default 1: reading or copying a file updates its access time, as relatime does on a mount
  */
 int shoal_options_set(shoal_options* options, const char* name, const char* value);
 void shoal_options_free(shoal_options* options);

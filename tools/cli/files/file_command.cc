@@ -54,7 +54,6 @@ std::expected<Named, Failure> FileCommand::Resolve(const std::string& path, bool
     if (!place->cluster.empty()) settings.meta = {place->cluster};
     settings.known = std::make_shared<KnownCluster>();  // one command may use paths in several clusters
     TRY_ASSIGN(const auto shared, ConnectLibrary(settings, command_.verb()));
-    shared->atime = true;
     for (const auto& [name, known] : clusters_) {
       if (known && known->Id() == shared->link->cluster_uuid) tree = known;
     }

@@ -95,6 +95,12 @@ int RunFind(const Arguments& arguments) {
   run.options().Text("size", &taken, "+10M: larger than 10 MiB, -10M: smaller; also c (bytes), k, G", "N");
   run.options().Text("mtime", &taken, "+7: changed more than 7 whole days ago, -7: less", "DAYS");
   run.options().Text("mmin", &taken, "+7: changed more than 7 minutes ago, -7: less", "MINUTES");
+  run.options().Text("atime", &taken, "As --mtime, for the last read", "DAYS");
+  run.options().Text("amin", &taken, "As --mmin, for the last read", "MINUTES");
+  run.options().Text("ctime", &taken, "As --mtime, for the last change of the content or the attributes", "DAYS");
+  run.options().Text("cmin", &taken, "As --mmin, for that change", "MINUTES");
+  run.options().Text("user", &taken, "The owner, by name or number", "USER");
+  run.options().Text("group", &taken, "The group, by name or number", "GROUP");
   run.options().Text("maxdepth", &taken, "At most so many levels below PATH", "N");
   run.options().Text("mindepth", &taken, "At least so many levels below PATH", "N");
   run.options().Flag("empty", &empty, "Empty files and directories");

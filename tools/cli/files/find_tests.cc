@@ -7,6 +7,7 @@
 #include <array>
 #include <limits>
 
+#include "tools/cli/areas/typed.h"
 #include "tools/cli/files/file_command.h"
 
 namespace shoal::cli {
@@ -44,15 +45,18 @@ Result<FindQuery::Test> SizeTest(std::string text) {
   });
 }
 
-// Parses an -mtime or -mmin argument. As in find(1), an age in days is rounded down. An age in minutes is rounded up,
-// except in a "less than" test.
+// Parses the argument of a test such as -mtime or -amin. As in find(1), an age in days is rounded down. An age in
+// minutes is rounded up, except in a "less than" test.
 Result<FindQuery::Test> AgeTest(const std::string& name, const std::string& text) {
   constexpr int64_t kNanosecondsAMinute = 60'000'000'000;
   TRY_ASSIGN(const Bound bound, ParseBound("-" + name, text));
-  const bool minutes = name == "mmin";
+  const bool minutes = name.ends_with("min");
+  const auto time = name[0] == 'a'   ? &client::Attr::atime_ns
+                    : name[0] == 'c' ? &client::Attr::ctime_ns
+                                     : &client::Attr::mtime_ns;
   const int64_t unit = (minutes ? 1 : 24 * 60) * kNanosecondsAMinute;
   return FindQuery::Test([=](const FileTree&, const Node& node, int64_t now) {
-    const int64_t age = now - std::max(node.attr.mtime_ns, now - INT64_MAX), rest = age % unit;
+    const int64_t age = now - std::max(node.attr.*time, now - INT64_MAX), rest = age % unit;
     return bound.Holds(age / unit + (minutes && bound.sign >= 0 ? (rest > 0 ? 1 : 0) : (rest < 0 ? -1 : 0)));
   });
 }
@@ -74,10 +78,19 @@ Result<FindQuery::Test> TypeTest(const std::string& text) {
   });
 }
 
+Result<FindQuery::Test> OwnerTest(const std::string& name, const std::string& text) {
+  const Result<uint32_t> owner = name == "user" ? ParseUser(text) : ParseGroup(text);
+  if (!owner) return Fail(owner.error().code, "-" + name + ": " + owner.error().message);
+  const auto field = name == "user" ? &client::Attr::uid : &client::Attr::gid;
+  return FindQuery::Test(
+      [field, id = *owner](const FileTree&, const Node& node, int64_t) { return node.attr.*field == id; });
+}
+
 Result<FindQuery::Test> MakeTest(const std::string& name, const std::string& value) {
   if (name == "type") return TypeTest(value);
   if (name == "size") return SizeTest(value);
-  if (name == "mtime" || name == "mmin") return AgeTest(name, value);
+  if (name.ends_with("time") || name.ends_with("min")) return AgeTest(name, value);
+  if (name == "user" || name == "group") return OwnerTest(name, value);
   const int flags = name == "iname" ? FNM_CASEFOLD : 0;
   return FindQuery::Test([value, flags, whole = name == "path"](const FileTree& tree, const Node& node, int64_t) {
     const std::string text = whole ? tree.Shown(node) : node.Name();
@@ -108,7 +121,8 @@ bool AddWord(const std::string& name, FindQuery* query) {
 }  // namespace
 
 Result<FindQuery> TakeFindQuery(Arguments* arguments) {
-  constexpr std::array kTests = {"name", "iname", "path", "type", "size", "mtime", "mmin", "maxdepth", "mindepth"};
+  constexpr std::array kTests = {"name", "iname", "path", "type", "size",  "mtime",    "mmin",    "atime",
+                                 "amin", "ctime", "cmin", "user", "group", "maxdepth", "mindepth"};
   const Arguments all = std::exchange(*arguments, {});
   FindQuery query;
   for (auto word = all.begin(); word != all.end(); ++word) {
