@@ -139,6 +139,24 @@ groups:
           description: "Raise its scrub-rate, or run: shoal scrub"
           manual: "admin/monitoring.md#scrubbing"
 
+      - alert: ShoalQuotaNear
+        expr: shoal_metaserver_quota_used_bytes > 0.9 * shoal_metaserver_quota_max_bytes or shoal_metaserver_quota_used_files > 0.9 * shoal_metaserver_quota_max_files
+        for: 10m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.path }} has used 90 % of its quota"
+          description: "Delete files there, or raise the limit: shoal quota show"
+          manual: "use/quotas.md#at-the-limit"
+
+      - alert: ShoalOwnerQuotaNear
+        expr: shoal_metaserver_quota_owners_near_limit == 1
+        for: 10m
+        labels: {severity: info}
+        annotations:
+          summary: "A user or group in {{ $labels.path }} has used 90 % of a limit"
+          description: "See who: shoal health OWNER_QUOTA_NEAR"
+          manual: "use/quotas.md#users-and-groups"
+
       - alert: ShoalSlowMetadata
         expr: histogram_quantile(0.99, sum by (le) (rate(shoal_metaserver_call_seconds_bucket{method=~"LOOKUP|GET_ATTR|CREATE|OPEN"}[5m]))) > 0.5
         for: 10m

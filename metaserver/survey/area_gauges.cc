@@ -1,7 +1,10 @@
 #include "metaserver/survey/area_gauges.h"
 
+#include <algorithm>
 #include <limits>
 #include <utility>
+
+#include "common/report/areas.h"
 
 namespace shoal::meta {
 namespace {
@@ -54,6 +57,9 @@ void AreaGauges::SetQuota(const pb::AreaInfo& area) {
   Put("shoal_metaserver_quota_used_files", "Inodes under a quota", path, quota.usage().files());
   if (quota.has_max_bytes()) Put("shoal_metaserver_quota_max_bytes", "A quota's size limit", path, quota.max_bytes());
   if (quota.has_max_files()) Put("shoal_metaserver_quota_max_files", "A quota's file limit", path, quota.max_files());
+  if (!quota.has_owners()) return;
+  Put("shoal_metaserver_quota_owners_near_limit", "1 if a user or group under a quota has used 90 % of a limit", path,
+      std::ranges::any_of(area.owners(), IsOwnerNear) ? 1 : 0);
 }
 
 void AreaGauges::SetSchedule(const pb::AreaInfo& area, const AreaTable& areas) {

@@ -60,6 +60,7 @@ void AreaWatch::Tick() {
 
 Task<void> AreaWatch::SetGauges() {
   co_await FindPaths();
+  co_await owners_.Refresh();
   const SteadyTime began = Now();
   pb::AreasOverview all = co_await Look();
   gauges_.SetTotals(all);
@@ -67,6 +68,7 @@ Task<void> AreaWatch::SetGauges() {
   for (pb::AreaInfo& area : *all.mutable_listed()) {
     if (!area.path().starts_with('/')) continue;  // its path is not resolved yet
     if (!co_await HasPublicPath(&driver_, InodeId(area.inode()))) area.set_path(InodeLabel(InodeId(area.inode())));
+    owners_.Fill(&area);
     gauges_.Set(area, areas_);
     if (++done % kAreasAtOnce == 0) co_await background_.loop().Yield();
   }

@@ -38,13 +38,24 @@ HealthNews NewsOf(const Failure& failure) {
           {"unreachable"}};
 }
 
-HealthNews NewsOf(const pb::TopResponse& top) {
+bool IsAboutFullQuota(const pb::HealthCheck& check) {
+  return check.code() == "QUOTA_REACHED" || check.code() == "QUOTA_NEAR" || check.code() == "OWNER_QUOTA_NEAR";
+}
+
+HealthNews NewsOf(const pb::TopResponse& top, bool with_quotas) {
   HealthNews news{.report = StatusText(top)};
   for (const pb::HealthCheck& check : top.overview().checks()) {
     if (check.severity() < pb::WARNING) continue;
     news.troubles.insert(check.code());
     if (news.state != "ok" || !CauseOf(top.overview(), check.code()).empty()) continue;
     news.state = SeverityName(check.severity());
+    news.summary = check.code() + ": " + check.text();
+  }
+  for (const pb::HealthCheck& check : top.overview().checks()) {
+    if (!with_quotas || !IsAboutFullQuota(check)) continue;
+    news.troubles.insert(check.code());
+    if (news.state != "ok") continue;
+    news.state = SeverityName(pb::WARNING);
     news.summary = check.code() + ": " + check.text();
   }
   for (const pb::ServerStatus& server : top.overview().status().servers()) {
@@ -54,11 +65,11 @@ HealthNews NewsOf(const pb::TopResponse& top) {
 }
 
 // Checks the cluster's health. Opens a new connection each time, so that it sees what a newly started client would.
-HealthNews LookAtHealth(const ClientSettings& settings) {
+HealthNews LookAtHealth(const ClientSettings& settings, bool with_quotas) {
   const auto metaserver = MetaConnection::Connect(settings, "monitor");
   if (!metaserver) return NewsOf(metaserver.error());
   const Result<pb::TopResponse> top = AskOverview(**metaserver);
-  return top ? NewsOf(*top) : NewsOf(NoAnswer(top.error(), settings));
+  return top ? NewsOf(*top, with_quotas) : NewsOf(NoAnswer(top.error(), settings));
 }
 
 Status RunNotifier(const std::string& program, const HealthNews& news) {
@@ -84,7 +95,7 @@ void ActAsUnit() {
   std::ignore = chdir("/");
 }
 
-[[noreturn]] void Monitor(ClusterCommand& command, const std::string& program, Duration settle) {
+[[noreturn]] void Monitor(ClusterCommand& command, const std::string& program, Duration settle, bool with_quotas) {
   std::multiset<std::string> told;
   // How long the cluster's health has differed from the last report; a new report is made when this reaches `settle`.
   // While the health matches the report, this shrinks slowly instead of resetting, so that an intermittent problem is
@@ -92,7 +103,7 @@ void ActAsUnit() {
   Duration differing{};
   const Duration every = std::clamp<Duration>(settle / 3, 100ms, 10s);
   for (SteadyTime looked = Now();; std::this_thread::sleep_for(every)) {
-    const HealthNews news = LookAtHealth(command.settings());
+    const HealthNews news = LookAtHealth(command.settings(), with_quotas);
     const SteadyTime before = std::exchange(looked, Now());
     differing = news.troubles == told ? std::max(differing - every / 4, Duration{}) : differing + (looked - before);
     if (news.troubles == told || differing < settle) continue;
@@ -115,11 +126,12 @@ int RunMonitor(const Arguments& arguments) {
   ClusterCommand command("monitor", "Runs a program whenever the cluster's health changes, or no metaserver answers.");
   std::string program;
   Duration settle = 30s;
-  bool test = false;
+  bool test = false, with_quotas = false;
   command.options().Flag("test", &test, "Run the program once as the unit would, with the state 'test', and exit");
   command.options().CommandLineOnly(false);
   command.options().Text("notify", &program, "The program to run", "PROGRAM");
   command.options().Time("notify-after", &settle, "Time for which a change must last");
+  command.options().Flag("notify-quotas", &with_quotas, "Also warn of a directory, user or group at or near its quota");
   command.options().Epilogue(
       "The program gets two arguments: the state (ok, warning, error or unreachable) and a summary of one line. The output of 'shoal status' is on its standard input. If it fails, or takes more than a minute, it is run again.\nThe unit shoal-monitor runs this command.");
   if (auto exit = command.Parse(arguments)) return *exit;
@@ -132,9 +144,9 @@ int RunMonitor(const Arguments& arguments) {
   if (const auto key = command.settings().LoadMonitorKey(); !key) return command.Fail(key.error());
   if (!test) {
     TellServiceManager("READY=1");
-    Monitor(command, program, settle);
+    Monitor(command, program, settle, with_quotas);
   }
-  HealthNews news = LookAtHealth(command.settings());
+  HealthNews news = LookAtHealth(command.settings(), with_quotas);
   news.state = "test";
   news.summary = "Test: " + news.summary;
   const bool as_unit = geteuid() == 0 && command.options().SourceOf("notify").contains("/etc/shoal/client.conf");

@@ -154,6 +154,10 @@ TEST_F(SeeTest, MountsHaveMetricsToo) {
 
 // Metrics that alert rules and dashboard name are there, under exactly these names.
 TEST_F(SeeTest, AlertsAndDashboardNameRealMetrics) {
+  ASSERT_EQ(cluster_->Shoal({"mkdir", "shoal:/limited"}).exit, 0);
+  ASSERT_EQ(cluster_->Shoal({"quota", "set", "shoal:/limited", "--size", "1TB", "--files", "1M"}).exit, 0);
+  ASSERT_EQ(cluster_->Shoal({"quota", "set", "shoal:/limited", "--each-user", "--size", "1GB"}).exit, 0);
+  ASSERT_TRUE(Eventually([&] { return cluster_->Http("metaserver", "/metrics").contains("owners_near_limit"); }));
   std::string pages;
   for (const char* server : {"metaserver", "chunkserver-1"}) pages += cluster_->Http(server, "/metrics");
   if (!HasEtcd()) GTEST_SKIP() << "needs the package etcd-server, for the metrics of standbys";

@@ -1,6 +1,7 @@
 #include "tools/cli/areas/owners.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -42,6 +43,26 @@ FsResult<pb::ListOwnersResponse> ReadOwners(AreaCommand& run, const Location& di
   return all;
 }
 
+// The metaserver lists only the caller's own user or groups, unless the caller manages the directory.
+std::vector<pb::OwnerUsage> ReadOwn(AreaCommand& run, const Location& dir, pb::OwnerKind kind) {
+  const uint32_t own = kind == pb::OWNER_USER ? geteuid() : getegid();
+  pb::ListOwnersRequest request;
+  request.set_kind(kind);
+  if (own > 0) request.set_after(own - 1);
+  const auto page = run.Ask(&client::Engine::ListOwners, dir, request).value_or(pb::ListOwnersResponse());
+  std::vector<pb::OwnerUsage> owners(page.owners().begin(), page.owners().end());
+  if (!page.only_own()) std::erase_if(owners, [own](const pb::OwnerUsage& one) { return one.owner() != own; });
+  return owners;
+}
+
+Json OwnerRow(const Location& dir, const pb::OwnerUsage& owner) {
+  Json object;
+  PutName(object, "directory", dir.path);
+  PutName(object, "name", OwnerName(owner.kind(), owner.owner()));
+  object.update(OwnerJson(owner));
+  return object;
+}
+
 // Returns a text table of the owners' usage and limits, and appends the same rows to the JSON array `list`.
 std::string OwnersText(const Location& dir, pb::OwnerKind kind, const pb::ListOwnersResponse& owners, Json* list) {
   Table table({KindWord(kind), ">size", ">limit", ">use", ">files", ">limit", ">use"});
@@ -52,11 +73,7 @@ std::string OwnersText(const Location& dir, pb::OwnerKind kind, const pb::ListOw
                limits.has_max_bytes() ? FormatPercent(one.bytes(), limits.max_bytes()) : "-",
                std::to_string(one.files()), limits.has_max_files() ? std::to_string(limits.max_files()) : "unlimited",
                limits.has_max_files() ? FormatPercent(one.files(), limits.max_files()) : "-"});
-    Json object;
-    PutName(object, "directory", dir.path);
-    PutName(object, "name", name);
-    object.update(OwnerJson(one));
-    list->push_back(std::move(object));
+    list->push_back(OwnerRow(dir, one));
   }
   if (table.empty()) return fmt::format("No {} has files in {}.\n", KindWord(kind), dir.Shown());
   return fmt::format("In {}:\n{}", dir.Shown(), table.Text());
@@ -139,6 +156,25 @@ int ShowOwners(AreaCommand& run, const Location& dir, const AreaList& areas, boo
   if (only_own) text += "Only your own usage is shown, as you may not manage the directory.\n";
   if (dir.hides_above) text += "Quotas above the mounted directory are not shown.\n";
   return run.Answer(dir, {{"owners", list}, {"only_own", only_own}}, text);
+}
+
+std::string OwnUsage(AreaCommand& run, const Location& dir, const AreaList& areas, Json* list) {
+  std::string text;
+  for (const pb::AreaInfo& area : areas) {
+    if (!area.record().quota().has_owners() || area.path().empty()) continue;
+    const Location top = dir.At(area.path());
+    for (const pb::OwnerKind kind : {pb::OWNER_USER, pb::OWNER_GROUP}) {
+      for (const pb::OwnerUsage& one : ReadOwn(run, top, kind)) {
+        if (!one.limits().has_max_bytes() && !one.limits().has_max_files()) continue;
+        list->push_back(OwnerRow(top, one));
+        const std::string who =
+            kind == pb::OWNER_USER ? "You have" : "Your group " + Printable(GroupName(one.owner())) + " has";
+        text += fmt::format("{} {} in {}{}.\n", who, OwnerText(one), top.Shown(),
+                            OwnerFill(one) >= 1 ? ": the limit is reached" : "");
+      }
+    }
+  }
+  return text;
 }
 
 std::string OwnersNote(const AreaCommand& run, const Location& dir, const pb::AreaInfo& area) {

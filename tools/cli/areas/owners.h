@@ -28,6 +28,10 @@ int ChangeOwnerLimits(AreaCommand& run, const Location& dir, const pb::SetOwnerQ
 // Prints the usage per user, per group or both, for each quota in `areas` that tracks usage by owner.
 int ShowOwners(AreaCommand& run, const Location& dir, const AreaList& areas, bool users, bool groups);
 
+// Returns a line for each limit of the caller's user and groups in `areas`, with its use, and appends the same to the
+// JSON array `list`. Leaves out a quota whose owners the caller can't list now.
+std::string OwnUsage(AreaCommand& run, const Location& dir, const AreaList& areas, nlohmann::ordered_json* list);
+
 // Returns text that gives a quota's default per-user and per-group limits, and the command that lists usage by owner.
 // Returns an empty string if the quota does not track usage by owner.
 std::string OwnersNote(const AreaCommand& run, const Location& dir, const pb::AreaInfo& area);

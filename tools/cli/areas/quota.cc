@@ -17,7 +17,9 @@ std::string WhenFull(const QuotaRow& quota) {
   return quota.full_in ? "in " + FormatDuration(std::max<Duration>(*quota.full_in, 1s)) : "-";
 }
 
-int AnswerWithQuotas(AreaCommand& run, const Location& dir, const AreaList& areas) {
+int AnswerWithQuotas(AreaCommand& run, const Location& dir, const AreaList& areas, bool with_own = false) {
+  auto own = nlohmann::ordered_json::array();
+  const std::string first = with_own ? OwnUsage(run, dir, areas, &own) : "";
   Table table({"directory", ">size", ">limit", ">use", ">files", ">limit", ">use", "full"});
   auto list = nlohmann::ordered_json::array();
   std::string notes;
@@ -45,10 +47,12 @@ int AnswerWithQuotas(AreaCommand& run, const Location& dir, const AreaList& area
   }
   for (const pb::AreaInfo& area : areas) notes += OwnersNote(run, dir, area);
   if (dir.hides_above) notes += "Quotas above the mounted directory are not shown. To see what they leave: df\n";
+  nlohmann::ordered_json answer{{"quotas", list}};
+  if (!own.empty()) answer["own"] = own;
   if (!table.empty() || dir.hides_above)
-    return run.Answer(dir, {{"quotas", list}}, (table.empty() ? "" : table.Text()) + notes);
+    return run.Answer(dir, answer, first + (table.empty() ? "" : table.Text()) + notes);
   const std::string none = dir.path.empty() ? "No directory has a quota." : dir.Shown() + " is under no quota.";
-  return run.Answer(dir, {{"quotas", list}}, none + " To set one: shoal quota set DIR --size 1TB");
+  return run.Answer(dir, answer, none + " To set one: shoal quota set DIR --size 1TB");
 }
 
 }  // namespace
@@ -101,7 +105,7 @@ int RunQuotaShow(const Arguments& arguments) {
     return run.Fail("read the quotas of", dir.At("/"), areas.error(), "name a directory: shoal quota show DIR");
   if (!areas) return run.Fail("read the quotas of", dir.path.empty() ? dir.At("/") : dir, areas.error());
   if (users || groups) return ShowOwners(run, dir, *areas, users, groups);
-  return AnswerWithQuotas(run, dir, *areas);
+  return AnswerWithQuotas(run, dir, *areas, !dir.path.empty());
 }
 
 int RunQuotaRemove(const Arguments& arguments) {
