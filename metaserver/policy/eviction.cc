@@ -16,6 +16,42 @@ uint64_t UsedOn(const Fleet::Server& server, const HotClass& found, Counted coun
   return server.used - (counted == Counted::kStaying ? std::min(server.used, held.leaving) : 0);
 }
 
+void AddEvictable(HotClass::Evictable one, std::vector<HotClass::Evictable>* all) {
+  constexpr size_t kMostKept = 8192;
+  all->push_back(one);
+  if (all->size() < kMostKept) return;
+  // Merge neighbours up to an equal weight, so that each cutoff stays as precise as any other.
+  std::ranges::sort(*all, {}, &HotClass::Evictable::written_ns);
+  uint64_t total = 0;
+  for (const HotClass::Evictable& entry : *all) total += entry.bytes;
+  std::vector<HotClass::Evictable> merged;
+  for (const HotClass::Evictable& entry : *all) {
+    if (merged.empty() || merged.back().bytes + entry.bytes > total / (kMostKept / 4)) merged.push_back(entry);
+    else merged.back() = {entry.written_ns, merged.back().bytes + entry.bytes};
+  }
+  *all = std::move(merged);
+}
+
+bool IsHotClass(const PolicyTable& policies, std::string_view name) {
+  return std::ranges::any_of(policies.all(),
+                             [name](const auto& one) { return HasTwoClasses(one.second) && one.second.hot() == name; });
+}
+
+void CountLeaving(const PolicyTable& policies, const pb::ChunkRecord& chunk, uint64_t bytes, int64_t now_ns,
+                  HotClasses* classes) {
+  const Shape shape = Shape::Of(chunk.coding());
+  const auto count = [&](const pb::ReplicaRecord& piece, std::string_view wanted) {
+    const std::string_view actual = policies.ClassOfServer(ServerId(piece.server()));
+    if (actual == wanted || !IsHotClass(policies, actual)) return;
+    const uint64_t size = DiskBytes(bytes, shape, 1) / (shape ? shape.parts() : 1);
+    (*classes)[std::string(actual)].servers[ServerId(piece.server())].leaving += size;
+  };
+  for (const pb::ReplicaRecord& piece : chunk.retired()) count(piece, {});
+  const std::string& wanted = policies.ClassOf(chunk, now_ns);
+  if (wanted.empty()) return;
+  for (const pb::ReplicaRecord& piece : PiecesOf(chunk)) count(piece, wanted);
+}
+
 }  // namespace
 
 uint64_t HotClass::small_bytes() const {
@@ -26,20 +62,19 @@ uint64_t HotClass::small_bytes() const {
 
 void CountInHotClass(const PolicyTable& policies, const pb::ChunkRecord& chunk, uint64_t bytes, int64_t now_ns,
                      HotClasses* classes) {
+  CountLeaving(policies, chunk, bytes, now_ns, classes);
   const pb::PolicyRecord& policy = policies.Of(chunk.policy());
   if (!HasTwoClasses(policy) || IsCoded(chunk)) return;
   HotClass& found = (*classes)[policy.hot()];
   found.copies = std::max(found.copies, chunk.copies());
-  const bool leaves = policies.ClassOf(chunk, now_ns) != policy.hot();
-  if (!leaves && !policies.IsKeptSmall(chunk)) {
-    found.oldest_ns = std::min(found.oldest_ns, LastWriteOf(chunk));
-    return;
-  }
+  if (policies.ClassOf(chunk, now_ns) != policy.hot()) return;
+  const bool stays = policies.IsKeptSmall(chunk);
+  uint64_t evictable = 0;
   for (const pb::ReplicaRecord& replica : chunk.replicas()) {
     if (policies.ClassOfServer(ServerId(replica.server())) != policy.hot()) continue;
-    HotClass::Held& held = found.servers[ServerId(replica.server())];
-    (leaves ? held.leaving : held.small) += DiskBytes(bytes, {}, 1);
+    (stays ? found.servers[ServerId(replica.server())].small : evictable) += DiskBytes(bytes, {}, 1);
   }
+  if (!stays) AddEvictable({LastWriteOf(chunk), evictable}, &found.evictable);
 }
 
 bool IsTooFull(const Fleet::Class& servers, const HotClass& found, Counted counted) {
@@ -56,10 +91,23 @@ bool IsTooFull(const Fleet::Class& servers, const HotClass& found, Counted count
   return IsOverLimit(used, capacity) || with_room.size() < std::min<size_t>(found.copies, machines.size());
 }
 
-std::optional<int64_t> NextEviction(const HotClass& found, int64_t now_ns) {
-  const int64_t latest_ns = now_ns - kYoungestEvicted.count();
-  if (found.oldest_ns > latest_ns) return std::nullopt;
-  return found.oldest_ns + (latest_ns - found.oldest_ns) / 2;
+std::optional<int64_t> NextEviction(const Fleet::Class& servers, const HotClass& found, int64_t now_ns) {
+  uint64_t used = 0, capacity = 0;
+  for (const Fleet::Server& server : servers.servers) {
+    used += UsedOn(server, found, Counted::kStaying);
+    capacity += server.capacity;
+  }
+  const uint64_t needed = std::max(used - std::min(used, capacity / 4 * 3), capacity / 50);
+  std::vector<HotClass::Evictable> oldest_first = found.evictable;
+  std::ranges::sort(oldest_first, {}, &HotClass::Evictable::written_ns);
+  std::optional<int64_t> cutoff;
+  uint64_t freed = 0;
+  for (const HotClass::Evictable& one : oldest_first) {
+    if (freed >= needed || one.written_ns > now_ns - kYoungestEvicted.count()) break;
+    freed += one.bytes;
+    cutoff = one.written_ns;
+  }
+  return cutoff;
 }
 
 }  // namespace shoal::meta

@@ -5,6 +5,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "metaserver/policy/judge.h"
 #include "metaserver/txn/policy_table.h"
@@ -17,23 +18,29 @@ struct HotClass {
   // Bytes on one server of the hot storage class that are not candidates for the next eviction.
   struct Held {
     uint64_t small = 0;    // bytes that stay in the class because their files are small
-    uint64_t leaving = 0;  // bytes that are already due to move to the cold class
+    uint64_t leaving = 0;  // bytes that are due to move to another class, or to be deleted
   };
   std::map<ServerId, Held> servers{};
-  uint32_t copies = 1;            // the highest number of replicas that any of the chunks wants
-  int64_t oldest_ns = INT64_MAX;  // the earliest last write among the chunks that can still be evicted
+  uint32_t copies = 1;  // the highest number of replicas that any of the chunks wants
+  // The disk space of the chunks that can still be evicted, by their last write. Many are merged into the later one's.
+  struct Evictable {
+    int64_t written_ns = 0;
+    uint64_t bytes = 0;
+  };
+  std::vector<Evictable> evictable{};
 
-  bool has_evictable() const { return oldest_ns != INT64_MAX; }
+  bool has_evictable() const { return !evictable.empty(); }
   uint64_t small_bytes() const;
 };
 using HotClasses = std::map<std::string, HotClass>;
 
-// Adds a chunk with `bytes` of data to the entry in `classes` for its policy's hot storage class. Ignores erasure-coded
-// chunks, and policies without both a hot and a cold class.
+// Adds a chunk with `bytes` of data to the entry in `classes` for its policy's hot storage class, unless it is coded or
+// the policy lacks a hot or a cold class. Under any policy, its stray copies in a hot class count as leaving, such as
+// those that a repair has put there while a server of their own class was away.
 void CountInHotClass(const PolicyTable& policies, const pb::ChunkRecord& chunk, uint64_t bytes, int64_t now_ns,
                      HotClasses* classes);
 
-// Which bytes IsTooFull counts as used: all, all except those due to move to the cold class, or only those of small
+// Which bytes IsTooFull counts as used: all, all except those that are leaving, or only those of small
 // files.
 enum class Counted { kAll, kStaying, kSmallFiles };
 
@@ -42,8 +49,8 @@ enum class Counted { kAll, kStaying, kSmallFiles };
 bool IsTooFull(const Fleet::Class& servers, const HotClass& found, Counted counted);
 
 // Returns the next eviction cutoff for a hot storage class that is too full: chunks last written up to that time move
-// to the cold class. It lies halfway between the oldest chunk's last write and a minute ago, so each step evicts
-// something, but never everything under a steady write load. Returns nullopt if no evictable chunk is a minute old.
-std::optional<int64_t> NextEviction(const HotClass& found, int64_t now_ns);
+// to the cold class. It takes the oldest chunks, and only so many that the class is then 75% full, but at least a
+// fiftieth of its capacity. Returns nullopt if no evictable chunk is a minute old.
+std::optional<int64_t> NextEviction(const Fleet::Class& servers, const HotClass& found, int64_t now_ns);
 
 }  // namespace shoal::meta

@@ -93,7 +93,7 @@ Task<Status> PolicySweeper::Evict() {
   const int64_t now_ns = WallClock();
   std::map<std::string, int64_t> times;
   for (const auto& [name, found] : runner_.backlog().hot_classes) {
-    const std::optional<int64_t> next = NextEviction(found, now_ns);
+    const std::optional<int64_t> next = NextEviction(runner_.fleet().ClassNamed(name), found, now_ns);
     const bool space_is_known = !policies_.paused() && balancer_.AreMovesReported(name);
     if (policies_.EvictedUntil(name) > now_ns) times[name] = now_ns - kYoungestEvicted.count();
     else if (next && space_is_known && IsTooFull(runner_.fleet().ClassNamed(name), found, Counted::kStaying))

@@ -310,15 +310,17 @@ class SsdTier : public testing::Test {
     CountInHotClass(table_, chunk_, DataBytes(chunk_, 0), kNow, &classes);
     return classes.at("ssd");
   }
-  // Returns whether the SSD class counts as too full if it has one 100 MiB machine for each entry of `used_mib`, with
-  // that many MiB used.
-  bool IsFull(const std::vector<uint64_t>& used_mib, Counted counted = Counted::kStaying) const {
+  // Returns a class with one 100 MiB machine for each entry of `used_mib`, with that many MiB used.
+  static Fleet::Class Ssds(const std::vector<uint64_t>& used_mib) {
     Fleet::Class ssds;
     for (uint32_t i = 0; i < used_mib.size(); ++i) {
       ssds.servers.push_back(
           {.site = {ServerId(i + 1), "", std::to_string(i)}, .capacity = 100 << 20, .used = used_mib[i] << 20});
     }
-    return IsTooFull(ssds, Count(), counted);
+    return ssds;
+  }
+  bool IsFull(const std::vector<uint64_t>& used_mib, Counted counted = Counted::kStaying) const {
+    return IsTooFull(Ssds(used_mib), Count(), counted);
   }
 
   PolicyTable table_;
@@ -363,14 +365,36 @@ TEST_F(SsdTier, OnlySmallFilesMoveUp) {
   EXPECT_EQ(Class(), "ssd");
 }
 
-TEST_F(SsdTier, EachStepGoesHalfwayToAMinuteAgo) {
-  EXPECT_EQ(NextEviction(Count(), kNow), kNow - (kHour + kMinute) / 2);
+TEST_F(SsdTier, AnEvictionStopsOnceThereIsRoom) {
+  constexpr int64_t kChunks = 23'040;  // of one block each: 90 MiB on each server
+  HotClasses classes;
+  for (int64_t i = 0; i < kChunks; ++i) {
+    chunk_.set_created_ns(kNow - kHour + i * 7919 % kChunks);
+    CountInHotClass(table_, chunk_, kBlockSize, kNow, &classes);
+  }
+  const int64_t evicted = NextEviction(Ssds({90, 90, 90}), classes.at("ssd"), kNow).value() - (kNow - kHour);
+  EXPECT_NEAR(static_cast<double>(evicted), kChunks * 15.0 / 90, kChunks / 100.0);
+}
+
+TEST_F(SsdTier, StrayCopiesOfAnArchiveEvictNothing) {
+  pb::PolicyRecord archive;
+  archive.set_hot("hdd");
+  archive.set_cold("hdd");
+  table_.Follow(PolicyKey(9), &archive);
+  chunk_.set_policy(9);
+  EXPECT_FALSE(IsFull({91, 91, 91}));
+  chunk_.mutable_retired()->Swap(chunk_.mutable_replicas());
+  EXPECT_FALSE(IsFull({91, 91, 91})) << "they are about to be deleted";
+}
+
+TEST_F(SsdTier, OnlyChunksThatAreAMinuteOldAreEvicted) {
+  const Fleet::Class full = Ssds({90, 90, 90});
   chunk_.set_changed_ns(kNow - kMinute);
-  EvictUntil(NextEviction(Count(), kNow).value());
+  EvictUntil(NextEviction(full, Count(), kNow).value());
   EXPECT_EQ(Class(), "hdd");
-  EXPECT_EQ(NextEviction(Count(), kNow), std::nullopt) << "nothing is left";
+  EXPECT_EQ(NextEviction(full, Count(), kNow), std::nullopt) << "nothing is left";
   chunk_.set_changed_ns(kNow - kMinute + 1);
-  EXPECT_EQ(NextEviction(Count(), kNow), std::nullopt) << "it is too young";
+  EXPECT_EQ(NextEviction(full, Count(), kNow), std::nullopt) << "it is too young";
 }
 
 TEST_F(SsdTier, OneFullSsdIsTooManyIfEachChunkNeedsIt) {
