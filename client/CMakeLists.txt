@@ -35,7 +35,7 @@ add_library(shoal_api STATIC
   trees/data_copy.cc trees/directories.cc trees/library_copy.cc trees/move_tree.cc trees/remote_tree.cc
   trees/remove_tree.cc trees/same_file.cc trees/tree.cc trees/tree_work.cc
   changes/apply_plan.cc changes/attribute_applier.cc changes/inode_diff.cc changes/replace.cc changes/tree_diff.cc
-  restore/change_feed.cc
+  restore/change_feed.cc restore/held_files.cc restore/revert_own_file.cc
   restore/areas.cc restore/live_path.cc restore/revert.cc restore/revert_blame.cc restore/revert_links.cc
   restore/revert_moves.cc restore/revert_originals.cc restore/revert_plan.cc restore/revert_source.cc
   restore/snapshots.cc restore/temporary_files.cc restore/trash.cc restore/undelete.cc restore/undelete_plan.cc

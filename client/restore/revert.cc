@@ -4,6 +4,7 @@
 #include <ctime>
 
 #include "client/restore/live_path.h"
+#include "client/restore/revert_own_file.h"
 #include "client/restore/revert_plan.h"
 #include "client/restore/snapshots.h"
 #include "client/restore/temporary_files.h"
@@ -19,7 +20,8 @@ struct RevertWork : TreeWork {
   std::optional<UndoScope> undo;  // whose changes to revert; set only by Undo
   bool dry_run = false;
   RevertSource source;
-  pb::SnapshotInfo backup;  // the snapshot taken before reverting; its number is 0 if there is none
+  pb::SnapshotInfo backup;                // the snapshot taken before reverting; its number is 0 if there is none
+  std::optional<OwnFileRevert> own_file;  // set if a single file is restored without that snapshot
   TreePlan plan;
 };
 
@@ -66,16 +68,19 @@ Task<Result<bool>> MakeRevertPlan(Shared& shared, RevertWork& work) {
   co_return !ReportPlan(work.plan, [](const Change& change) { return change.kind == Change::Kind::kConflict; });
 }
 
+std::string BackupName(const Shared& shared, const RevertWork& work) {
+  return (work.undo ? "before-undo-" : "before-restore-") + UtcText(shared.engine->Clock(), "%Y%m%d-%H%M%S");
+}
+
 // Takes a backup snapshot before reverting, of the same directory as the snapshot being restored. Snapshots only the
 // reverted tree instead if the tree has moved out of that directory, the caller does not own that directory, or
-// something in it delays the snapshot.
+// something in it delays the snapshot. A dry run only checks that it could.
 Task<Status> TakeBackup(Shared& shared, RevertWork& work) {
   constexpr Duration kWholeAreaTime = 3s;
   CO_TRY_ASSIGN(const pb::GetAreasResponse over, co_await AreasOver(shared, work.source.directory));
   InodeId area(work.source.snapshot.record().area());
   if (std::ranges::count(over.areas(), area.value, &pb::AreaInfo::inode) == 0) area = work.source.directory;
-  const std::string stem =
-      (work.undo ? "before-undo-" : "before-restore-") + UtcText(shared.engine->Clock(), "%Y%m%d-%H%M%S");
+  const std::string stem = BackupName(shared, work);
   for (int number = 1;;) {
     std::string name = stem;
     if (number > 1) name += "-" + std::to_string(number);
@@ -83,7 +88,8 @@ Task<Status> TakeBackup(Shared& shared, RevertWork& work) {
     CO_TRY_ASSIGN(const auto namesakes, co_await SnapshotsOver(shared, work.source.directory, name, true));
     Result<pb::SnapshotInfo> taken = Fail(ErrorCode::kExists);
     const bool wider = area != work.source.directory;
-    if (namesakes.empty()) taken = co_await TakeSnapshotOf(shared, area, name, wider ? kWholeAreaTime : Duration{});
+    if (namesakes.empty())
+      taken = co_await TakeSnapshotOf(shared, area, name, wider ? kWholeAreaTime : Duration{}, work.dry_run);
     if (taken) {
       work.backup = std::move(*taken);
       co_return Status{};
@@ -105,13 +111,21 @@ Task<Status> DropBackup(Shared& shared, std::shared_ptr<RevertWork> work) {
   co_return Status{};
 }
 
-// Plans the revert. On success, `work->backup` is set if and only if the plan is to be applied.
+// Plans the revert. On success, the plan is to be applied if `work->backup` or `work->own_file` is set, except in a
+// dry run.
 Task<Status> PrepareRevert(Shared& shared, std::shared_ptr<RevertWork> work) {
   const auto find = work->undo ? FindForUndo : FindForRestore;
   CO_TRY(co_await find(shared, *work));
   CO_TRY_ASSIGN(const bool differs, co_await MakeRevertPlan(shared, *work));
-  if (!differs || work->dry_run) co_return Status{};
-  CO_TRY(co_await TakeBackup(shared, *work));
+  if (!differs) co_return Status{};
+  const Status taken = co_await TakeBackup(shared, *work);
+  const ErrorCode code = taken ? ErrorCode::kOk : taken.error().code;
+  if ((code == ErrorCode::kAccessDenied || code == ErrorCode::kNotPermitted) && IsSingleFile(work->source)) {
+    const std::string suffix = "." + BackupName(shared, *work);
+    CO_TRY_ASSIGN(work->own_file, co_await PlanOwnFile(shared, work->source, work->plan, suffix));
+    co_return Status{};
+  }
+  if (!taken || work->dry_run) co_return taken;
   const Result<bool> still = co_await MakeRevertPlan(shared, *work);
   if (!still.value_or(false)) (void)co_await DropBackup(shared, work);
   CO_TRY(still);
@@ -119,6 +133,7 @@ Task<Status> PrepareRevert(Shared& shared, std::shared_ptr<RevertWork> work) {
 }
 
 Task<Status> ApplyRevert(Shared& shared, std::shared_ptr<RevertWork> work) {
+  if (work->own_file) co_return co_await RestoreOwnFile(shared, *work, work->source, work->plan, *work->own_file);
   co_return co_await ApplyRevertPlan(shared, *work, work->plan);
 }
 
@@ -135,10 +150,15 @@ FsResult<RevertResult> RunRevert(Shared& shared, const std::shared_ptr<RevertWor
     (void)shared.Run(DropBackup(shared, work));
     return Refused<FsResult<RevertResult>>(ErrorCode::kCancelled, "the call was given up, and nothing was changed");
   }
-  if (result.backup.empty()) return result;
+  if (work->dry_run || (result.backup.empty() && !work->own_file)) return result;
   FsStatus done = TreeOutcome(shared.Run(ApplyRevert(shared, work), work), *work, work->path);
+  if (work->own_file && !work->own_file->kept.empty()) {
+    const std::string path = work->path.starts_with('/') ? work->path : "/" + work->path;
+    result.backup = path.substr(0, path.rfind('/') + 1) + work->own_file->kept;
+  }
   if (done) return result;
-  done.error().message += "; snapshot '" + result.backup + "' has everything as it was before";
+  if (!work->own_file) done.error().message += "; snapshot '" + result.backup + "' has everything as it was before";
+  else if (work->own_file->in_place) done.error().message += "; if it has changed, see " + result.backup;
   return std::unexpected(std::move(done).error());
 }
 

@@ -30,8 +30,8 @@ Task<Status> PlanFiles(Shared& shared, const Work& work, TreePlan& plan);
 // returns false. May be called on any thread.
 bool ReportPlan(const TreePlan& plan, const std::function<bool(const Change&)>& each);
 
-// Carries out the plan by cloning the snapshot's files. Then syncs, unless the work has failed with kTimeout. The plan
-// must have been made by comparing two snapshots, not a snapshot and the live tree.
+// Carries out the plan by cloning the snapshot's files. Then syncs, unless the work has failed with kTimeout. It
+// notices that a file has changed since planning only if the plan has compared two snapshots.
 Task<Status> ApplyRevertPlan(Shared& shared, TreeWork& work, TreePlan& plan);
 
 }  // namespace shoal::api_internal

@@ -22,8 +22,10 @@ Task<Result<std::vector<pb::SnapshotInfo>>> SnapshotsOver(Shared& shared, InodeI
   co_return all;
 }
 
-Task<Result<pb::SnapshotInfo>> TakeSnapshotOf(Shared& shared, InodeId directory, std::string name, Duration timeout) {
+Task<Result<pb::SnapshotInfo>> TakeSnapshotOf(Shared& shared, InodeId directory, std::string name, Duration timeout,
+                                              bool check_only) {
   pb::CreateSnapshotRequest request;
+  request.set_check_only(check_only);
   request.set_timeout_ms(static_cast<uint32_t>(timeout / 1ms));
   request.set_inode(directory.value);
   request.set_name(std::move(name));

@@ -15,9 +15,9 @@ namespace shoal::api_internal {
 Task<Result<std::vector<pb::SnapshotInfo>>> SnapshotsOver(Shared& shared, InodeId directory, std::string name = {},
                                                           bool names_only = false);
 // Takes a snapshot of `directory`. If `name` is empty, the metaserver chooses a name. `timeout` limits the metaserver's
-// wait for clients and chunkservers; 0 selects its default.
+// wait for clients and chunkservers; 0 selects its default. With `check_only`, it only fails if it may not.
 Task<Result<pb::SnapshotInfo>> TakeSnapshotOf(Shared& shared, InodeId directory, std::string name,
-                                              Duration timeout = {});
+                                              Duration timeout = {}, bool check_only = false);
 Task<Status> DropSnapshot(Shared& shared, uint64_t number);
 Task<Status> NameSnapshot(Shared& shared, uint64_t number, std::string name);
 // Returns the attributes of `directory` in the given snapshot, which must contain it, or in the live tree if `snapshot`

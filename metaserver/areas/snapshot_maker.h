@@ -36,6 +36,8 @@ class SnapshotMaker {
   // Takes a snapshot, and returns its number once it is durable. Fails with kBusy if a client did not pause or a
   // chunkserver did not sync in time; the message names that peer and the file.
   Task<Result<uint64_t>> Take(Order order);
+  // Checks the caller's rights, the limits and the name, as Take does. Runs inside an operation.
+  Status Check(View& view, const Order& order) const;
   // Makes clients flush the writes that they have buffered in `directory`, without taking a snapshot. Fails with kBusy
   // if a client does not do so in time.
   Task<Status> Flush(pb::Caller caller, InodeId directory);
@@ -59,7 +61,6 @@ class SnapshotMaker {
   using Batch = std::vector<Pending*>;
 
   uint64_t TakenBefore(const Order& order) const;
-  Status Check(View& view, const Order& order) const;
   // Queues `pending` and waits until its write pause has succeeded or failed. Stores the result in `pending->number`.
   Task<void> AwaitPause(Pending* pending);
   Task<void> Work();

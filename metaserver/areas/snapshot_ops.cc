@@ -85,6 +85,10 @@ void SnapshotOps::Note(const CallInfo& info, const pb::SnapshotRecord& snapshot,
 Task<Result<TxnId>> SnapshotOps::Create(CallInfo info, const pb::CreateSnapshotRequest& request,
                                         pb::CreateSnapshotResponse& response) {
   SnapshotMaker::Order order{request.caller(), InodeId(request.inode()), request.name(), request.token()};
+  if (request.check_only()) {
+    auto check = [&](View& view) { return maker_.Check(view, order); };
+    co_return co_await ns_.driver.Execute(check);
+  }
   if (request.timeout_ms()) order.deadline = Now() + std::chrono::milliseconds(request.timeout_ms());
   CO_TRY_ASSIGN(const uint64_t number, co_await maker_.Take(std::move(order)));
   CO_TRY_ASSIGN(const pb::SnapshotRecord* record, areas_.NeedSnapshot(number));

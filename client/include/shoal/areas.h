@@ -99,8 +99,11 @@ struct Change {
 
 // What Restore or Undo has done, or would do in a dry run.
 struct RevertResult {
-  std::string from;    // the snapshot that was used
-  std::string backup;  // a snapshot taken first, whose restore reverses this call; empty if nothing changed
+  std::string from;  // the snapshot that was used
+  // A snapshot taken first, whose restore reverses this call; empty if nothing changed. If the caller may take none,
+  // and has restored a single file: the path of the replaced version, which begins with a slash, or empty if there is
+  // none.
+  std::string backup;
   uint64_t reverted = 0, conflicts = 0;
 };
 

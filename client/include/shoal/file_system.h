@@ -314,6 +314,8 @@ class SHOAL_API FileSystem {
   // cut when this returns.
   //  - The path itself is never removed: ENOENT if the snapshot lacks it. To reverse the restore of a missing path,
   //    remove it, or restore its parent.
+  //  - A caller who may take no snapshot can still restore a single file that it may write. The replaced version gets
+  //    another name, and goes to the trash if that is on.
   //  - `snapshot` is a name, or the path of the original, such as "/a/.snapshots/monday/b".
   //  - Renamed directories are moved back, and removed ones return with their settings. A file is replaced in one step.
   //  - What is immutable (EPERM), was changed after the backup (EBUSY), or can't get its owner back (EPERM) stays. The

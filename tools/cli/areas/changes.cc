@@ -90,6 +90,11 @@ std::string JournalWarnings(AreaCommand& run, const Location& path, std::string 
   return text;
 }
 
+std::string WhereItIsKept(AreaCommand& run, const Location& kept) {
+  if (run.fs().Lstat(kept.path)) return "The version that was replaced is now " + kept.Shown();
+  return "The version that was replaced is in the trash. To get it: " + run.Suggest("undelete", kept);
+}
+
 // Prints the result of a restore or undo. `nothing` is the message for the case that nothing differed.
 int AnswerReverted(AreaCommand& run, const Location& path, const RevertResult& done, bool dry_run, ChangeList changes,
                    const std::string& nothing) {
@@ -113,8 +118,9 @@ int AnswerReverted(AreaCommand& run, const Location& path, const RevertResult& d
   // Say how to reverse the restore. That normally means restoring from the snapshot taken just before it
   // (`done.backup`). If the path did not exist then, advise removing it instead.
   const bool was_missing = changes.top_changes == std::vector{Change::Kind::kRemoved};
-  if (!done.backup.empty() && was_missing) text += "To reverse this, remove it again.";
-  if (!done.backup.empty() && !was_missing)
+  if (done.backup.starts_with('/')) text += WhereItIsKept(run, path.At(done.backup));
+  else if (!done.backup.empty() && was_missing) text += "To reverse this, remove it again.";
+  else if (!done.backup.empty())
     text += "To reverse this: " + run.Suggest("restore", path, "--from " + Quoted(done.backup));
   return run.Answer(path, answer, text);
 }
@@ -174,7 +180,8 @@ int RunRestore(const Arguments& arguments) {
   run.options().Text("from", &from, "The snapshot; not needed if PATH leads through .snapshots/NAME", "NAME");
   run.options().Flag("n,dry-run", &dry_run, "Only list what would be done");
   run.options().Epilogue(
-      "It takes a snapshot first, and prints the command that reverses it.\n"
+      "It takes a snapshot first, and prints the command that reverses it. Whoever may take none can restore a single\n"
+      "file, and is told where the replaced version is.\n"
       "For example: shoal restore shoal:/projects/site --from before-upgrade");
   if (auto exit = run.Start(arguments)) return *exit;
   const std::string whole = path.path;

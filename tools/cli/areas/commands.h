@@ -23,6 +23,7 @@ int RunSnapshotDelete(const Arguments& arguments);
 int RunSnapshotRename(const Arguments& arguments);
 int RunSnapshotDiff(const Arguments& arguments);
 int RunSnapshotSchedule(const Arguments& arguments);
+int RunHeld(const Arguments& arguments);
 int RunRestore(const Arguments& arguments);
 int RunUndo(const Arguments& arguments);
 int RunMirror(const Arguments& arguments);

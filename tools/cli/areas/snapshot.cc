@@ -12,6 +12,7 @@
 #include "tools/cli/areas/commands.h"
 #include "tools/cli/areas/local_path.h"
 #include "tools/cli/areas/typed.h"
+#include "tools/cli/areas/versions.h"
 
 namespace shoal::cli {
 namespace {
@@ -19,10 +20,11 @@ namespace {
 nlohmann::ordered_json SnapshotJson(const SnapshotInfo& snapshot) {
   nlohmann::ordered_json object;
   PutName(object, "name", snapshot.name);
-  object.update({{"created", FormatTime(NanosecondsOf(snapshot.created))},
-                 {"inherited", snapshot.inherited},
-                 {"scheduled", snapshot.scheduled},
-                 {"held_bytes", snapshot.bytes}});
+  object.update(
+      {{"created", FormatTime(NanosecondsOf(snapshot.created))},
+       {"inherited", snapshot.inherited},
+       {"scheduled", snapshot.scheduled},
+       {"held_bytes", snapshot.inherited ? nlohmann::ordered_json() : nlohmann::ordered_json(snapshot.bytes)}});
   return object;
 }
 
@@ -48,6 +50,54 @@ FsStatus CheckOwnSnapshots(FileSystem& fs, const Location& dir, const std::vecto
   return {};
 }
 
+int AnswerWithVersions(AreaCommand& run, const Location& file, const std::vector<PathVersion>& versions) {
+  Table table({"snapshot", "created", ">size", "modified", "version"});
+  auto list = nlohmann::ordered_json::array();
+  const auto is_same = [](const FileInfo& a, const FileInfo& b) {
+    return a.size == b.size && a.modified == b.modified;
+  };
+  const FsResult<FileInfo> now = run.fs().Lstat(file.path);
+  const PathVersion *before = nullptr, *newest_other = nullptr;
+  for (const PathVersion& one : versions) {
+    const bool is_present = now && is_same(*now, one.info);
+    const char* const version = is_present ? "as now" : before && is_same(before->info, one.info) ? "as before" : "new";
+    table.Row({one.snapshot.name, LocalTime(NanosecondsOf(one.snapshot.created)), FormatSize(one.info.size),
+               LocalTime(NanosecondsOf(one.info.modified)), version});
+    list.push_back(SnapshotJson(one.snapshot));
+    list.back().update({{"size", one.info.size}, {"modified", FormatTime(NanosecondsOf(one.info.modified))}});
+    PutName(list.back(), "path", one.path);
+    before = &one;
+    if (!is_present) newest_other = &one;
+  }
+  std::string text = table.empty() ? file.Shown() + " is in no snapshot." : table.Text();
+  if (newest_other)
+    text += "To go back to one: " + run.Suggest("restore", file, "--from " + Quoted(newest_other->snapshot.name));
+  return run.Answer(file, {{"snapshots", list}}, text);
+}
+
+// `by_path` adds the snapshots that have an earlier directory at this one's path.
+int AnswerWithSnapshots(AreaCommand& run, const Location& dir, std::vector<SnapshotInfo> snapshots,
+                        const std::vector<PathVersion>& by_path) {
+  std::string notes;
+  for (const PathVersion& one : by_path) {
+    if (std::ranges::count(snapshots, one.snapshot.name, &SnapshotInfo::name) > 0) continue;
+    snapshots.push_back(one.snapshot);
+    notes = "Some have an earlier directory of this name, such as " + dir.At(one.path).Shown() + "\n";
+  }
+  std::ranges::stable_sort(snapshots, {}, &SnapshotInfo::created);
+  Table table({"name", "created", ">holds", "kind"});
+  auto list = nlohmann::ordered_json::array();
+  for (const SnapshotInfo& one : snapshots) {
+    table.Row({one.name, LocalTime(NanosecondsOf(one.created)), one.inherited ? "-" : FormatSize(one.bytes),
+               std::string(one.scheduled ? "scheduled" : "manual") + (one.inherited ? ", of a directory above" : "")});
+    list.push_back(SnapshotJson(one));
+  }
+  if (std::ranges::any_of(snapshots, &SnapshotInfo::inherited))
+    notes += "To see what they hold of this directory: " + run.Suggest("held", dir) + "\n";
+  const std::string none = dir.Shown() + " is in no snapshot. To take one: " + run.Suggest("snapshot create", dir);
+  return run.Answer(dir, {{"snapshots", list}}, table.empty() ? none : table.Text() + notes);
+}
+
 }  // namespace
 
 int RunSnapshotCreate(const Arguments& arguments) {
@@ -68,25 +118,23 @@ int RunSnapshotCreate(const Arguments& arguments) {
 }
 
 int RunSnapshotList(const Arguments& arguments) {
-  AreaCommand run("snapshot list", "Lists the snapshots that contain a directory, the oldest first.");
+  AreaCommand run("snapshot list", "Lists the snapshots of a directory, or the versions of a file, the oldest first.");
   Location dir;
-  run.Path("DIR", &dir, kDirHelp);
+  run.Path("PATH", &dir, "Under a mount, or shoal:/a/b; it need not exist any more");
   run.options().Epilogue(
       "A snapshot holds the data that was replaced or removed before the next one.\n"
       "For example: shoal snapshot list shoal:/projects");
   if (auto exit = run.Start(arguments)) return *exit;
   if (auto left = LeaveSnapshot(run.fs(), dir); !left) return run.Fail("read", dir, left.error());
   const auto snapshots = run.fs().ListSnapshots(dir.path);
-  if (!snapshots) return run.Fail("list the snapshots of", dir, snapshots.error());
-  Table table({"name", "created", ">holds", "kind"});
-  auto list = nlohmann::ordered_json::array();
-  for (const SnapshotInfo& one : *snapshots) {
-    table.Row({one.name, LocalTime(NanosecondsOf(one.created)), FormatSize(one.bytes),
-               std::string(one.scheduled ? "scheduled" : "manual") + (one.inherited ? ", of a directory above" : "")});
-    list.push_back(SnapshotJson(one));
-  }
-  const std::string none = dir.Shown() + " is in no snapshot. To take one: " + run.Suggest("snapshot create", dir);
-  return run.Answer(dir, {{"snapshots", list}}, table.empty() ? none : table.Text());
+  const int error = snapshots ? 0 : snapshots.error().number;
+  if (error != 0 && error != ENOENT && error != ENOTDIR)
+    return run.Fail("list the snapshots of", dir, snapshots.error());
+  const auto versions = VersionsOf(run.fs(), dir.path);
+  if (!versions) return run.Fail("list the snapshots of", dir, versions.error());
+  if (snapshots) return AnswerWithSnapshots(run, dir, *snapshots, *versions);
+  if (versions->empty() && !run.fs().Lstat(dir.path)) return run.Fail("list the snapshots of", dir, snapshots.error());
+  return AnswerWithVersions(run, dir, *versions);
 }
 
 int RunSnapshotDelete(const Arguments& arguments) {
