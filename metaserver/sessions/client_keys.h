@@ -18,6 +18,7 @@
 namespace shoal::meta {
 
 class Sessions;
+struct Session;
 
 // Keeps a ClientKeyRecord for every client key, until a while after the key is revoked or expires by this machine's
 // clock. A client with a revoked, expired or unknown key is refused and its sessions are ended; chunkservers learn of

@@ -69,7 +69,7 @@ shoal_python_test(shared_sizes_test mount/shared_sizes.py TIMEOUT 300)
 shoal_python_test(lost_leases_test mount/lost_leases.py TIMEOUT 900)
 shoal_python_test(refused_changes_test mount/refused_changes.py TIMEOUT 300)
 shoal_python_test(mapped_stores_test mount/mapped_stores.py TIMEOUT 300)
-foreach(name appended_files archivers contended_directories dead_writers everyday_costs former_holders locked_mappings
+foreach(name appended_files archivers contended_directories contended_files dead_writers everyday_costs former_holders locked_mappings
     mapped_databases pinned_files presumed_writes private_top raced_renames replaced_files running_programs shared_modes
     undelete_rights wal_databases whole_appends working_directories)
   shoal_python_test(${name}_test mount/${name}.py TIMEOUT 300)
@@ -80,6 +80,7 @@ shoal_python_test(probes_test admin/probes.py TIMEOUT 300)
 foreach(name last_resort late_and_early restores)
   shoal_python_test(${name}_test admin/${name}.py TIMEOUT 300)
 endforeach()
+shoal_python_test(homes_test admin/homes.py TIMEOUT 300)
 shoal_python_test(owner_quotas_test admin/owner_quotas.py TIMEOUT 400)
 shoal_python_test(owner_counts_test admin/owner_counts.py TIMEOUT 400)
 shoal_python_test(mirror_test back/mirror.py TIMEOUT 300)

@@ -1,5 +1,6 @@
 """Site: a cluster for one test. It lives in a temporary folder, and all its processes and mounts end with it."""
 
+import collections
 import contextlib
 import json
 import os
@@ -128,6 +129,16 @@ class Site(Cluster, contextlib.ExitStack):
         """Stops those of the servers that run, and then starts all of them with these extra environment variables."""
         self.stop(*servers)
         self.start(*servers, seconds=60, environment=environment)
+
+    def cost_of(self, work: Callable[[], object]) -> collections.Counter[str]:
+        """Returns the requests that `work` causes, by method, and under "RECALL" the recalled leases."""
+        def counts() -> collections.Counter[str]:
+            recalls = self.metric("metaserver", "shoal_metaserver_lease_recalls_total")
+            return self.calls() + collections.Counter(RECALL=int(recalls))
+
+        before = counts()
+        work()
+        return counts() - before
 
     def await_well(self) -> None:
         assert holds_within(120, self.is_whole), self.shoal("status").stdout

@@ -1,10 +1,8 @@
 """While several mounts change a directory by turns, they recall nothing from each other, and yet see every change."""
 
-import collections
 import itertools
 import struct
 import unittest
-from collections.abc import Callable
 
 from support.environment import needs_root
 from support.user_site import PUBLIC, UserSite
@@ -34,19 +32,9 @@ class ContendedDirectories(unittest.TestCase):
         for program in itertools.islice(itertools.cycle([self.ann, *self.bobs]), turns):
             program.do(f"os.close(opened('{next(self.names)}'))")
 
-    def cost_of(self, work: Callable[[], object]) -> collections.Counter[str]:
-        """Returns the requests that `work` causes, by method, and under "RECALL" the recalled leases."""
-        def counts() -> collections.Counter[str]:
-            recalls = self.site.metric("metaserver", "shoal_metaserver_lease_recalls_total")
-            return self.site.calls() + collections.Counter(RECALL=int(recalls))
-
-        before = counts()
-        work()
-        return counts() - before
-
     @needs_root  # a user's mount may be unable to see the system call that a request serves
     def test_a_new_file_costs_two_requests_and_no_recall(self) -> None:
-        cost = self.cost_of(lambda: self.contend(TURNS))
+        cost = self.site.cost_of(lambda: self.contend(TURNS))
         self.assertEqual([cost[method] for method in ("CREATE", "GET_XATTR", "RECALL")], [TURNS, 0, 0])
         self.assertLessEqual(cost["LOOKUP"], TURNS + BACKGROUND)
         self.assertLess(cost["GET_ATTR"], TURNS / 3)
@@ -56,7 +44,7 @@ class ContendedDirectories(unittest.TestCase):
         for number in range(TURNS):
             maker.do(f"fd = opened('new{number}'); os.write(fd, b'x'); os.close(fd)")
             self.contend(3)
-        await_that("the maker has handed its leases back", lambda: not self.cost_of(
+        await_that("the maker has handed its leases back", lambda: not self.site.cost_of(
             lambda: taker.do(f"os.stat('new{TURNS - 1}')"))["RECALL"])
 
         def take() -> None:
@@ -65,7 +53,7 @@ class ContendedDirectories(unittest.TestCase):
                 taker.do(f"os.rename('new{number}', 'taken'); os.unlink('taken')")
                 self.contend(3)
 
-        self.assertLess(self.cost_of(take)["RECALL"], TURNS / 3)
+        self.assertLess(self.site.cost_of(take)["RECALL"], TURNS / 3)
 
     def test_a_neighbours_file_is_synced_before_it_replaces_another(self) -> None:
         maker, mover = self.bobs
@@ -83,7 +71,7 @@ class ContendedDirectories(unittest.TestCase):
         for program in self.bobs:
             program.do("fd = opened('counter')")
         count(4)
-        cost = self.cost_of(lambda: count(TURNS))
+        cost = self.site.cost_of(lambda: count(TURNS))
         self.assertLess(cost["ACQUIRE_LEASE"], 1.5 * TURNS)
         self.assertLess(cost["GET_EXTENTS"], TURNS / 2)
         self.assertEqual(int(self.ann.run("value = open('counter').read()")), TURNS + 4)
@@ -140,5 +128,5 @@ class ContendedDirectories(unittest.TestCase):
     def test_names_are_cached_again_when_the_changes_end(self) -> None:
         look = "for _ in range(100): os.path.exists('missing'), os.close(os.open('0', os.O_PATH))"
         self.bobs[0].do(look)
-        cost = self.cost_of(lambda: self.bobs[0].do(look))
+        cost = self.site.cost_of(lambda: self.bobs[0].do(look))
         self.assertLessEqual(cost["LOOKUP"] + cost["GET_ATTR"], BACKGROUND)
