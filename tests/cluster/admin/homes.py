@@ -110,7 +110,7 @@ def test_quota_show_begins_with_the_callers_own_limit(site: Homes) -> None:
     site.run("quota", "set", site.admin / "own", "--user", ANN, "--size", "3MB")
     site.shell(ANN, f"dd if=/dev/zero of={folder}/f bs=1M count=5 conv=fsync")
     first = site.do(ANN, f"shoal quota show {folder}").splitlines()[0]
-    assert first == f"You have 3.0 MiB of 3.0 MiB in {folder}: the limit is reached."
+    assert first == f"You have 3.0 MiB of 3.0 MiB, 1 file in {folder}: the limit is reached."
     (notifier := site.top / "notifier").write_text('#!/bin/sh\necho "$1 $2" > "$0.out"\n')
     notifier.chmod(0o755)
     for flags, told in ([], "All is well"), (["--notify-quotas"], "OWNER_QUOTA_NEAR"):

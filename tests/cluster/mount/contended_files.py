@@ -48,7 +48,7 @@ class ContendedFiles(unittest.TestCase):
     def test_writers_that_read_map_and_append_see_all_earlier_writes(self) -> None:
         self.open("os.O_RDWR")
         size = 0
-        for look, expected in (("os.pread(fd, 1, {size} - 1)", lambda: "b'2'"),
+        for look, expected in (("os.pread(fd, 1, {size} - 1)", lambda: "2"),
                                ("mmap.mmap(fd, 0)[-1]", lambda: str(ord("2"))),
                                ("os.pwritev(fd, [b'end'], 0, os.RWF_APPEND), os.fstat(fd).st_size", lambda: str((3, size + 3)))):
             first = size // (3 * RECORD)
