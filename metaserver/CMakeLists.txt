@@ -21,7 +21,7 @@ add_library(shoal_metaserver STATIC
   sessions/lock_table.cc sessions/mode.cc sessions/session_ops.cc sessions/sessions.cc sessions/succession.cc
   sessions/client_calls.cc sessions/confinement.cc sessions/foreign_claims.cc sessions/write_pause.cc
   sessions/lease_queue.cc sessions/leases_ranges.cc sessions/leases_running.cc sessions/pause_scope.cc
-  sessions/range_table.cc
+  sessions/absent_clients.cc sessions/range_table.cc
   ops/acl.cc ops/create.cc ops/getattr.cc ops/link.cc ops/lookup.cc ops/mkdir.cc ops/mknod.cc ops/parts.cc
   ops/readdir.cc ops/register.cc ops/remove_tree.cc ops/rename.cc ops/rmdir.cc ops/setattr.cc ops/symlink.cc
   ops/unlink.cc ops/xattr.cc

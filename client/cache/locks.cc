@@ -405,7 +405,13 @@ void Locks::Lose(const LockTable& lost, std::unordered_set<InodeId> files) {
 
 void Locks::FillOpen(pb::OpenSessionRequest& request) {
   AddLocks(table_.held(), request);
-  if (request.session() != 0 || std::cmp_less_equal(request.locks_size(), kMaxRetaken)) return;
+  if (request.session() != 0) return;
+  // The old session's leases are void, but the metaserver must still learn which locked files have buffered writes.
+  for (const auto& [key, ranges] : table_.held()) {
+    const StatePtr state = core_.Find(key.inode);
+    if (state && state->HasUnstored()) request.add_exclusive(key.inode.value);
+  }
+  if (std::cmp_less_equal(request.locks_size(), kMaxRetaken)) return;
   request.clear_locks();
   const LockTable lost = std::exchange(table_, LockTable(core_.journal));
   Lose(lost, std::exchange(unlocked_early_, {}));

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include <map>
+#include <ranges>
 #include <set>
 #include <vector>
 
@@ -40,6 +41,15 @@ void Describe(const Session& session, pb::ListClientsResponse::Client* out) {
   out->set_open_files(session.opens.size());
 }
 
+void Describe(SessionId id, const AbsentClients::Client& client, pb::ListClientsResponse::Client* out) {
+  out->set_session(id.value);
+  out->set_name(client.name);
+  out->set_host(client.host);
+  out->set_opened_ns(client.opened_ns);
+  out->set_last_seen_ms(static_cast<uint64_t>((Now() - client.last_seen) / 1ms));
+  out->set_open_files(client.open_files.size());
+}
+
 void Describe(const LockTable::Entry& entry, pb::ListLocksResponse::Lock* out) {
   out->set_session(entry.owner.session.value);
   out->set_flock(entry.flock);
@@ -61,10 +71,12 @@ void ClientOps::Register() {
 
 Task<Result<TxnId>> ClientOps::ListClients(CallInfo, const pb::ListClientsRequest& request,
                                            pb::ListClientsResponse& response) {
-  std::vector<std::pair<SessionId, const Session*>> sessions;
-  for (const auto& [id, session] : sessions_.all()) {
-    if (id.value > request.after()) sessions.emplace_back(id, session.get());
-  }
+  const AbsentClients& absent = locks_.absent();
+  std::vector<SessionId> sessions;
+  if (request.absent()) sessions.assign_range(std::views::keys(absent.all()));
+  else sessions.assign_range(std::views::keys(sessions_.all()));
+  std::erase_if(sessions,
+                [&](SessionId id) { return id.value <= request.after() || (request.absent() && !absent.Find(id)); });
   std::ranges::sort(sessions);
   std::map<SessionId, uint64_t> held, waiting;
   auto count = [&](const LockTable::Entry& entry) {
@@ -73,11 +85,12 @@ Task<Result<TxnId>> ClientOps::ListClients(CallInfo, const pb::ListClientsReques
   };
   locks_.table().Visit(InodeId(), count);
   size_t bytes = 0;
-  for (const auto& [id, session] : sessions) {
+  for (const SessionId id : sessions) {
     response.set_more(bytes > kListedBytes || response.clients_size() == kListedClients);
     if (response.more()) break;
     pb::ListClientsResponse::Client* client = response.add_clients();
-    Describe(*session, client);
+    if (request.absent()) Describe(id, *absent.Find(id), client);
+    else Describe(*sessions_.Find(id), client);
     client->set_leases(leases_.CountOf(id));
     client->set_locks(held[id]);
     client->set_waits(waiting[id]);
@@ -159,24 +172,29 @@ void ClientOps::NameClients(pb::ListLocksResponse* response) const {
   }
   for (const SessionId id : named) {
     const Session* session = sessions_.Find(id);
-    if (!session) continue;
+    const AbsentClients::Client* absent = locks_.absent().Find(id);
+    if (!session && !absent) continue;
     pb::ListLocksResponse::Client* client = response->add_clients();
     client->set_session(id.value);
-    client->set_name(session->name);
-    client->set_host(session->host);
+    client->set_name(session ? session->name : absent->name);
+    client->set_host(session ? session->host : absent->host);
+    if (absent) client->set_absent_ms(static_cast<uint64_t>((Now() - absent->last_seen) / 1ms));
   }
 }
 
 Task<Result<TxnId>> ClientOps::Evict(CallInfo info, const pb::EvictRequest& request, pb::EvictResponse& response) {
   const SessionId id(request.target());
   Session* session = sessions_.Find(id);
-  if (!session) co_return Fail(ErrorCode::kNotFound, fmt::format("there is no session {:x}", id.value));
-  if (!session->ending) session->ends_after = std::max(session->ends_after, Now() + kEvictNotice);
-  journal_.Note({.kind = EventKind::kEvicted,
-                 .text = fmt::format("session {:x} is being evicted: {}", id.value, session->name),
-                 .session = id,
-                 .by = AuthorOf(info)});
+  const AbsentClients::Client* absent = locks_.absent().Find(id);
+  if (!session && !absent) co_return Fail(ErrorCode::kNotFound, fmt::format("there is no session {:x}", id.value));
+  journal_.Note(
+      {.kind = EventKind::kEvicted,
+       .text = fmt::format("session {:x} is being evicted: {}", id.value, session ? session->name : absent->name),
+       .session = id,
+       .by = AuthorOf(info)});
   locks_.Forfeit(id);
+  if (!session) co_return TxnId();
+  if (!session->ending) session->ends_after = std::max(session->ends_after, Now() + kEvictNotice);
   sessions_.Evict(id, "an operator has evicted it");
   const Duration trust = UsualTrust(env_.options.session_timeout);
   SteadyTime cached_until =

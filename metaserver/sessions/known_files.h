@@ -14,7 +14,7 @@ namespace shoal::meta {
 // A bind mount, an O_PATH descriptor or a system call in progress holds a file without opening it. A mount knows only
 // that its kernel has not forgotten the inode. So this is the weakest kind of lease: it allows no caching, and nobody
 // waits for its holder, but the file is not deleted while it lasts. A mount has it after any other lease has ended, or
-// in place of one, until it reports the kernel's FORGET.
+// in place of one, until it reports the kernel's FORGET. An absent client has it on the files that it had open.
 //
 // A kernel keeps unused inodes for as long as it likes. So the holders of a removed file are told of the removal, again
 // and again until they let go. Owner: Sessions; namespace thread. Kept in memory only; mounts report what they know

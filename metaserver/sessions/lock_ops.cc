@@ -1,8 +1,7 @@
 #include "metaserver/sessions/lock_ops.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <ranges>
 #include <tuple>
 
 #include "common/base/clock.h"
@@ -17,8 +16,6 @@ namespace {
 
 // How often a request checks for its cancellation while it waits for delegated or reclaimed locks.
 constexpr Duration kLookForCancel = 500ms;
-// The most files whose locks may be retaken. Most clients whose session ends have died, and never come back for them.
-constexpr size_t kMaxVacated = 100'000;
 
 Result<LockRange> SpanOf(const pb::LockRange& range) {
   LockRange span;
@@ -56,12 +53,26 @@ auto KeyOf(const pb::LockOwnerState& lock) {
   return std::tuple(lock.inode(), lock.owner(), lock.flock(), lock.range().start());
 }
 
+AbsentClients::Identity IdentityOf(const Session& session) {
+  // Only the process that has lost a lock may retake it. One that takes a mount over too late may fail the file's
+  // handles (client/ops/succession.h), and so must not keep others out.
+  return {session.client_uuid, session.generation, session.client_key};
+}
+
 }  // namespace
+
+LockOps::LockOps(const CoreContext& context, Sessions& sessions, Leases& leases)
+    : CoreContext(context),
+      sessions_(sessions),
+      leases_(leases),
+      background_(env_.loop, driver_, [this] { Tick(); }),
+      absent_(table_, [this](SessionId session, InodeId file) { sessions_.Disown(session, file); }) {}
 
 void LockOps::Register() {
   driver_.OnTask(pb::GET_LOCK, this, &LockOps::GetLock);
   driver_.OnTask(pb::SET_LOCK, this, &LockOps::SetLock);
   driver_.OnTask(pb::RETURN_LOCKS, this, &LockOps::ReturnLocks);
+  sessions_.OnLeaving([this](const Session& session) { SessionLeaves(session); });
   sessions_.OnEnded([this](SessionId id) { SessionEnded(id); });
 }
 
@@ -88,6 +99,7 @@ Task<Result<TxnId>> LockOps::GetLock(CallInfo info, const pb::GetLockRequest& re
   LockOwner owner{SessionId(request.caller().session()), request.owner()};
   const Parked parked(info.connection);
   CO_TRY(co_await AwaitTable(owner.session, InodeId(request.inode()), info.deadline));
+  absent_.Yield(InodeId(request.inode()), false, span);
   auto blocker = table_.Test(InodeId(request.inode()), false, owner, span);
   response.set_locked(blocker.has_value());
   if (blocker) {
@@ -122,7 +134,7 @@ Task<Result<TxnId>> LockOps::SetLock(CallInfo info, const pb::SetLockRequest& re
   response.set_keep(request.keep() && MayKeep(session, inode));
   if (response.keep()) {
     keepers_[inode] = session;
-    vacated_.erase(inode);
+    absent_.YieldAll(inode);
     sessions_.Find(session)->ends_after = Now() + kLockDelegationTerm;
   }
   co_return TxnId();
@@ -152,6 +164,7 @@ Task<Status> LockOps::Take(CallInfo info, const pb::SetLockRequest& request, Loc
   // Grant no lock to a session that has ended meanwhile, since nothing would release it.
   if (!sessions_.Find(owner.session)) co_return NoSession();
   CO_TRY(sessions_.CheckGeneration(request.caller()));
+  absent_.Yield(inode, request.flock(), request.flock() ? LockRange{.exclusive = span.exclusive} : span);
   if (!request.wait()) co_return table_.Lock(inode, request.flock(), owner, span);
   auto answer = std::make_shared<OneShot<Status>>(background_.loop());
   std::shared_ptr<Connection> connection = info.connection;
@@ -193,7 +206,6 @@ Task<Status> LockOps::AwaitTable(SessionId session, InodeId inode, SteadyTime de
   while (is_kept()) {
     CO_TRY(co_await driver_.Execute(recall, CommitLevel::kLogged, deadline));
   }
-  vacated_.erase(inode);  // the caller is about to learn who holds the file's locks
   co_return Status();
 }
 
@@ -238,44 +250,56 @@ void LockOps::EndKeeping(SessionId session) {
 }
 
 void LockOps::Forfeit(SessionId session) {
-  if (const auto found = holders_.find(session); found != holders_.end()) found->second.may_retake = false;
+  if (sessions_.Find(session)) forfeited_.insert(session);
+  else absent_.Drop(session);
+}
+
+void LockOps::SessionLeaves(const Session& session) {
+  if (forfeited_.erase(session.id) || !sessions_.Lapsed(session.id)) return absent_.Drop(IdentityOf(session));
+  AbsentClients::Client client{.identity = IdentityOf(session),
+                               .name = session.name,
+                               .host = session.host,
+                               .opened_ns = session.opened_ns,
+                               .last_seen = session.last_seen,
+                               .holds = !session.knows_of_end && !leases_.HasExited(session.id)};
+  if (client.holds) client.open_files.assign_range(std::views::keys(session.opens));
+  for (const InodeId file : client.open_files) sessions_.known().Add(session.id, file);
+  absent_.Add(session.id, std::move(client));
 }
 
 void LockOps::SessionEnded(SessionId session) {
-  std::map<InodeId, bool> files = table_.ReleaseSession(session);
+  std::vector<InodeId> delegated;
   for (const auto& [inode, keeper] : keepers_) {
-    if (keeper == session) files.emplace(inode, false);  // the table may lack the locks that the client has granted
+    if (keeper == session) delegated.push_back(inode);
   }
   EndKeeping(session);
-  const auto holder = holders_.extract(session);
-  if (!holder) return;
-  if (vacated_.size() >= kMaxVacated) vacated_.clear();
-  for (const auto& [inode, awaited] : files) {
-    if (holder.mapped().may_retake && !awaited) vacated_[inode].insert(holder.mapped().client);
-    else vacated_.erase(inode);
-  }
+  absent_.KeepLocks(session, delegated);
 }
 
-void LockOps::Retake(SessionId session, const pb::OpenSessionRequest& request, pb::OpenSessionResponse& response) {
-  table_.ReleaseSession(session);  // the client repeats the request if it gets no answer, and may have unlocked since
-  const ClientName& client = holders_.at(session).client;
+void LockOps::Retake(const Session& session, const pb::OpenSessionRequest& request, pb::OpenSessionResponse& response) {
+  // The client repeats the request if it gets no answer, and may have unlocked since.
+  table_.ReleaseSession(session.id);
+  const AbsentClients::Identity client = IdentityOf(session);
+  absent_.Returned(client);
+  const std::unordered_set<uint64_t> buffering(request.exclusive().begin(), request.exclusive().end());
+  std::unordered_set<uint64_t> lost;
   for (const pb::LockOwnerState& lock : request.locks()) {
     const InodeId inode(lock.inode());
-    const auto found = vacated_.find(inode);
     const Result<LockRange> span = SpanOf(lock.range());
-    const bool unnoticed = span && found != vacated_.end() && found->second.contains(client);
-    if (!unnoticed || !table_.Reclaim(inode, lock.flock(), {session, lock.owner()}, *span))
-      *response.add_lost_locks() = lock;
+    const bool unnoticed =
+        span && absent_.MayRetake(client, {inode, lock.flock(), *span, buffering.contains(lock.inode())});
+    if (!unnoticed || !table_.Reclaim(inode, lock.flock(), {session.id, lock.owner()}, *span)) lost.insert(inode.value);
+  }
+  for (const uint64_t inode : lost) table_.Release(InodeId(inode), session.id);
+  for (const pb::LockOwnerState& lock : request.locks()) {
+    if (lost.contains(lock.inode())) *response.add_lost_locks() = lock;
   }
 }
 
 void LockOps::SessionOpened(const Session& opened, const pb::OpenSessionRequest& request,
                             pb::OpenSessionResponse& response) {
   const SessionId session = opened.id;
-  // Only the process that has lost a lock may retake it. One that takes a mount over too late may fail the file's
-  // handles (client/ops/succession.h), and so must not keep others out.
-  holders_[session].client = {fmt::format("{}/{}", opened.client_uuid, opened.generation), opened.client_key};
-  if (!response.resumed()) return Retake(session, request, response);
+  if (!response.resumed()) return Retake(opened, request, response);
   table_.DropWaits(session);  // the client resends the lock requests that it still waits for
   // Don't restore locks already recorded as lost. The client has not learned of the loss yet, and others may have held
   // them since.
@@ -330,9 +354,10 @@ Task<void> LockOps::ReclaimPermitted(SessionId session, std::vector<pb::LockOwne
   background_.Changed();
 }
 
-// Keep cancelling lock waits during a shutdown, since a request may start to wait after Stop was called.
 void LockOps::Tick() {
-  if (background_.stopping()) table_.CancelAll();
+  // Keep cancelling lock waits during a shutdown, since a request may start to wait after Stop was called.
+  if (background_.stopping()) return table_.CancelAll();
+  absent_.Expire(Now());
 }
 
 void LockOps::Interrupt() {

@@ -2,12 +2,13 @@
 #pragma once
 
 #include <set>
-#include <string>
 #include <unordered_map>
+#include <unordered_set>
 #include <utility>
 #include <vector>
 
 #include "common/proto/meta.pb.h"
+#include "metaserver/sessions/absent_clients.h"
 #include "metaserver/sessions/lock_table.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/component.h"
@@ -27,22 +28,16 @@ struct Session;
 // client, the keeper, then grants them locally (client/cache/locks.h), and the table is outdated. So another session's
 // request first recalls the lease, and the keeper's session is not forcibly ended while it may still grant locks.
 //
-// A client whose session has ended may retake its locks with its next session, on each file whose locks nobody has
-// asked for or tested since. No other program can then have noticed that they were free. A restart forgets which files
-// those are.
+// A client whose session has lapsed may retake its locks with its next session: see AbsentClients.
 //
 // Namespace thread; owner: Core.
 class LockOps final : public Component, CoreContext {
  public:
-  LockOps(const CoreContext& context, Sessions& sessions, Leases& leases)
-      : CoreContext(context),
-        sessions_(sessions),
-        leases_(leases),
-        background_(env_.loop, driver_, [this] { Tick(); }) {}
+  LockOps(const CoreContext& context, Sessions& sessions, Leases& leases);
   void Register() override;
   // Restores the locks that `request` lists. If it opens a new session, lists in `response` those that are lost.
   void SessionOpened(const Session& session, const pb::OpenSessionRequest& request, pb::OpenSessionResponse& response);
-  // Makes the end of the session final for its locks: its client won't retake them.
+  // Makes the end of the session final for its locks and open files, even if it has already ended.
   void Forfeit(SessionId session);
   void SessionEnded(SessionId session);
   // Ends all delegations of file locks to the session. Its next SessionOpened must then report all its locks.
@@ -58,6 +53,7 @@ class LockOps final : public Component, CoreContext {
   void Interrupt() override;
   Task<void> Stop() override { return background_.Stop(); }
   LockTable& table() { return table_; }
+  const AbsentClients& absent() const { return absent_; }
 
  private:
   Task<Result<TxnId>> GetLock(CallInfo info, const pb::GetLockRequest& request, pb::GetLockResponse& response);
@@ -74,7 +70,8 @@ class LockOps final : public Component, CoreContext {
   void Tick();
   bool Reclaiming() const;
   Task<Status> WaitForReclaims(SteadyTime deadline);
-  void Retake(SessionId session, const pb::OpenSessionRequest& request, pb::OpenSessionResponse& response);
+  void SessionLeaves(const Session& session);
+  void Retake(const Session& session, const pb::OpenSessionRequest& request, pb::OpenSessionResponse& response);
   void Reclaim(SessionId session, const pb::LockOwnerState& lock);
   void Lose(SessionId session, const pb::LockOwnerState& lock, const Error& why);
   // Restores those of `locks` that the session's restricted client key allows, and records the others as lost.
@@ -85,18 +82,11 @@ class LockOps final : public Component, CoreContext {
 
   Background background_;
   LockTable table_;
+  AbsentClients absent_;
   int checking_ = 0;  // the number of running ReclaimPermitted tasks
   int listing_ = 0;   // the number of running AwaitKeepers calls
   std::unordered_map<InodeId, SessionId> keepers_;
-  // Identifies a client across its sessions: its UUID, and the serial number of its key.
-  using ClientName = std::pair<std::string, uint32_t>;
-  struct Holder {
-    ClientName client;
-    bool may_retake = true;
-  };
-  std::unordered_map<SessionId, Holder> holders_;  // the open sessions
-  // The files whose locks nobody has asked for since these clients lost theirs with a session.
-  std::unordered_map<InodeId, std::set<ClientName>> vacated_;
+  std::unordered_set<SessionId> forfeited_;  // the live sessions whose end will be final
   // Lock requests, by session and wait id, that have arrived but are not in the table yet.
   std::multiset<std::pair<SessionId, uint64_t>> coming_;
   // Lock requests, by session and wait id, that were cancelled before they reached the table.

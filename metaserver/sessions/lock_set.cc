@@ -77,6 +77,11 @@ void LockSet::VisitBlockers(LockOwner owner, const LockRange& span, FunctionRef<
   }
 }
 
+bool LockSet::HasAnyOf(SessionId session) const {
+  const auto first = by_owner_.lower_bound({{session, 0}, 0});
+  return first != by_owner_.end() && first->first.first.session == session;
+}
+
 bool LockSet::AreAllOf(SessionId session) const {
   return by_owner_.empty() ||
          (by_owner_.begin()->first.first.session == session && by_owner_.rbegin()->first.first.session == session);

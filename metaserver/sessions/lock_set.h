@@ -41,6 +41,7 @@ class LockSet {
   bool Drop(SessionId session);
   // Calls `visit` with each lock of another owner that conflicts with `span`, until `visit` returns false.
   void VisitBlockers(LockOwner owner, const LockRange& span, FunctionRef<bool(const HeldLock&)> visit) const;
+  bool HasAnyOf(SessionId session) const;
   bool AreAllOf(SessionId session) const;
   const ByOwner& all() const { return by_owner_; }
 

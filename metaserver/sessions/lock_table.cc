@@ -67,16 +67,43 @@ Status LockTable::Reclaim(InodeId inode, bool flock, LockOwner owner, const Lock
   return {};
 }
 
-std::map<InodeId, bool> LockTable::ReleaseSession(SessionId session) {
+void LockTable::ReleaseSession(SessionId session) {
   DropWaits(session);
-  std::map<InodeId, bool> touched;
-  if (!lockers_.erase(session)) return touched;
-  for (auto& [inode, file] : files_) {
-    const bool ranges = file.ranges.Drop(session), flocks = file.flocks.Drop(session);
-    if (ranges || flocks) touched.emplace(inode, !file.waits.empty());
+  for (const InodeId inode : FilesOf(session)) Release(inode, session);
+  lockers_.erase(session);
+}
+
+void LockTable::Release(InodeId inode, SessionId session) {
+  const auto file = files_.find(inode);
+  if (file == files_.end()) return;
+  file->second.ranges.Drop(session);
+  file->second.flocks.Drop(session);
+  Serve(inode);
+}
+
+std::vector<InodeId> LockTable::FilesOf(SessionId session) const {
+  std::vector<InodeId> locked;
+  if (!lockers_.contains(session)) return locked;
+  for (const auto& [inode, file] : files_) {
+    if (file.ranges.HasAnyOf(session) || file.flocks.HasAnyOf(session)) locked.push_back(inode);
   }
-  for (const auto& [inode, awaited] : touched) Serve(inode);
-  return touched;
+  return locked;
+}
+
+bool LockTable::IsAwaited(InodeId inode) const {
+  const auto file = files_.find(inode);
+  return file != files_.end() && !file->second.waits.empty();
+}
+
+bool LockTable::Blocks(SessionId holder, InodeId inode, bool flock, const LockRange& span) const {
+  bool blocks = false;
+  auto look = [&](const HeldLock& held) {
+    blocks = held.owner.session == holder;
+    return !blocks;
+  };
+  if (const auto file = files_.find(inode); file != files_.end())
+    file->second.Of(flock).VisitBlockers(LockOwner(), span, look);
+  return blocks;
 }
 
 void LockTable::Clear(InodeId inode) {

@@ -7,6 +7,7 @@
 #include <optional>
 #include <set>
 #include <tuple>
+#include <vector>
 
 #include "common/base/result.h"
 #include "metaserver/sessions/lock_set.h"
@@ -38,9 +39,14 @@ class LockTable {
   void DropWaits(SessionId session);
   // Ends all waits with kCancelled.
   void CancelAll();
-  // Gives up all that the session holds and waits for. Returns the files on which it held locks, each with whether
-  // another session was waiting for a lock there.
-  std::map<InodeId, bool> ReleaseSession(SessionId session);
+  // Gives up all that the session holds and waits for.
+  void ReleaseSession(SessionId session);
+  // Gives up the session's locks on one file.
+  void Release(InodeId inode, SessionId session);
+  std::vector<InodeId> FilesOf(SessionId session) const;
+  bool IsAwaited(InodeId inode) const;
+  // Returns whether a lock of `holder` conflicts with another session's request for `span`.
+  bool Blocks(SessionId holder, InodeId inode, bool flock, const LockRange& span) const;
   // A lock that a resumed session says it holds: kExists if another has got it meanwhile.
   Status Reclaim(InodeId inode, bool flock, LockOwner owner, const LockRange& span);
   // Whether no other session holds a lock on the file, and nobody waits for one.

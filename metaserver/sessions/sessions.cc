@@ -424,6 +424,8 @@ void Sessions::Remove(SessionId id) {
   auto entry = by_client_.equal_range(session->client_uuid).first;
   while (entry->second != id) ++entry;
   by_client_.erase(entry);
+  const std::unordered_set<InodeId> known_orphans = known_.DropSession(id);
+  if (on_leaving_) on_leaving_(*session);
   for (const auto& gone : on_gone_) gone(id);
   driver_.turns().SessionGone();
   if (!session->resumed) {
@@ -435,7 +437,7 @@ void Sessions::Remove(SessionId id) {
   }
   std::vector<std::pair<InodeId, uint32_t>> opens(session->opens.begin(), session->opens.end());
   for (const auto& [inode, count] : opens) Release(*session, inode, count);
-  for (const InodeId inode : known_.DropSession(id)) ReapIfUnused(inode);
+  for (const InodeId inode : known_orphans) ReapIfUnused(inode);
 }
 
 }  // namespace shoal::meta

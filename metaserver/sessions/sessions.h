@@ -26,10 +26,11 @@ namespace shoal::meta {
 // Manages the lifetime of all client sessions. A session survives a metaserver restart (SessionRecord). Its list of
 // open files does not, so the client reports them again when it reconnects.
 //
-// A session expires if its client is silent for the session timeout, and loses its open files, locks and permissions to
-// write chunks. Its id is remembered as "lapsed", because writes from that client may still be in flight. Time during
-// which this thread was stalled does not count towards the timeout. After a restart, the timeout of the clients that
-// are still absent starts over whenever another client reconnects. Owner: Core; namespace thread.
+// A session expires if its client is silent for the session timeout, and loses its leases and permissions to
+// write chunks; see AbsentClients for its locks and open files. Its id is remembered as "lapsed", because writes from
+// that client may still be in flight. Time during which this thread was stalled does not count towards the timeout.
+// After a restart, the timeout of the clients that are still absent starts over whenever another client reconnects.
+// Owner: Core; namespace thread.
 class Sessions final : public Component, public RecordWatcher, CoreContext {
  public:
   Sessions(const CoreContext& context, SessionTable& table);
@@ -42,6 +43,8 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   // Registers a callback that runs as soon as an ending session has been removed from memory, which is before its end
   // is durable.
   void OnGone(std::function<void(SessionId)> callback) { on_gone_.push_back(std::move(callback)); }
+  // Sets a callback that runs at the same moment, while the session's files still count as open.
+  void OnLeaving(std::function<void(const Session&)> callback) { on_leaving_ = std::move(callback); }
   // Registers a callback that Load runs for each session that has survived a metaserver restart. All other components
   // have started by then.
   void OnLoaded(std::function<void(SessionId)> callback) { on_loaded_.push_back(std::move(callback)); }
@@ -177,6 +180,7 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   KnownFiles known_;
   std::vector<std::function<void(SessionId)>> on_gone_, on_loaded_, on_back_, on_ended_;
   std::function<Task<void>(SessionId)> on_lapsing_;
+  std::function<void(const Session&)> on_leaving_;
   std::function<void()> on_tick_;
   std::vector<std::function<void(SessionId, InodeId)>> on_closed_;
   std::unordered_set<SessionId> lapsed_;

@@ -69,7 +69,8 @@ shoal_python_test(shared_sizes_test mount/shared_sizes.py TIMEOUT 300)
 shoal_python_test(lost_leases_test mount/lost_leases.py TIMEOUT 900)
 shoal_python_test(refused_changes_test mount/refused_changes.py TIMEOUT 300)
 shoal_python_test(mapped_stores_test mount/mapped_stores.py TIMEOUT 300)
-foreach(name appended_files archivers contended_directories contended_files dead_writers everyday_costs former_holders locked_mappings
+foreach(name absent_clients appended_files archivers contended_directories contended_files dead_writers everyday_costs
+    former_holders locked_mappings
     mapped_databases pinned_files presumed_writes private_top raced_renames replaced_files running_programs shared_modes
     undelete_rights wal_databases whole_appends working_directories)
   shoal_python_test(${name}_test mount/${name}.py TIMEOUT 300)

@@ -16,6 +16,8 @@ using ListedClient = pb::ListClientsResponse::Client;
 
 // Returns all clients that have a session on the metaserver, ordered by session id.
 Result<std::vector<ListedClient>> ListClients(MetaConnection& metaserver);
+// Returns the clients that have lost their sessions, and still hold locks or open files.
+Result<std::vector<ListedClient>> ListAbsentClients(MetaConnection& metaserver);
 nlohmann::ordered_json ClientJson(const ListedClient& client);
 Result<InodeId> InodeOf(MetaConnection& metaserver, const Target& target);
 // Converts a failed metaserver request to a Failure with advice, such as to upgrade a metaserver that lacks the method.

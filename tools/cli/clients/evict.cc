@@ -49,8 +49,11 @@ int RunEvict(const Arguments& arguments) {
       "was not yet stored is discarded. A client that still runs goes on with a new session; to keep it out, revoke its key.\n"
       "Exit status: 0 the session has ended, 1 there is no such client, 3 no metaserver answers.");
   if (auto exit = command.Start(arguments)) return *exit;
-  const auto clients = ListClients(command.metaserver());
+  auto clients = ListClients(command.metaserver());
   if (!clients) return command.Fail(NotAnswered(clients.error(), command.settings()));
+  const auto absent = ListAbsentClients(command.metaserver());
+  if (!absent) return command.Fail(NotAnswered(absent.error(), command.settings()));
+  clients->append_range(*absent);
   const auto client = FindClient(*clients, wanted);
   if (!client) return command.Fail(client.error());
   pb::EvictRequest request;

@@ -3,8 +3,10 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <ranges>
 
 #include "common/base/test_cap.h"
+#include "common/daemon/config.h"
 #include "common/report/values.h"
 #include "tools/cli/clients/clients.h"
 #include "tools/cli/cluster_command.h"
@@ -28,10 +30,30 @@ std::string KeepNotable(std::vector<ListedClient>* clients) {
   return all;
 }
 
+std::string AbsentText(const std::vector<ListedClient>& clients, bool each) {
+  if (clients.empty()) return "";
+  Table table({"session", "host", ">open files", ">locks", ">silent for", "client"});
+  const size_t shown = each || clients.size() <= kFewClients ? clients.size() : kClientsOfMany;
+  for (const ListedClient& client : clients | std::views::take(shown)) {
+    table.Row({fmt::format("{:x}", client.session()), client.host(), std::to_string(client.open_files()),
+               std::to_string(client.locks()), FormatDuration(std::chrono::seconds(client.last_seen_ms() / 1000)),
+               client.name()});
+  }
+  return fmt::format("\nAbsent: {}. Nobody waits for them.\n", Count(clients.size(), "client")) + table.Text() +
+         "Their open files keep their space for a day, even if removed. To free it now: shoal evict SESSION\n";
+}
+
 }  // namespace
 
 Result<std::vector<ListedClient>> ListClients(MetaConnection& metaserver) {
   return AllClients(ClientsOver(metaserver));
+}
+
+Result<std::vector<ListedClient>> ListAbsentClients(MetaConnection& metaserver) {
+  return AllClients([ask = ClientsOver(metaserver)](pb::ListClientsRequest request) {
+    request.set_absent(true);
+    return ask(request);
+  });
 }
 
 nlohmann::ordered_json ClientJson(const ListedClient& client) {
@@ -73,9 +95,12 @@ int RunClients(const Arguments& arguments) {
   if (auto exit = command.Start(arguments)) return *exit;
   auto clients = ListClients(command.metaserver());
   if (!clients) return command.Fail(NotAnswered(clients.error(), command.settings()));
+  const auto absent = ListAbsentClients(command.metaserver());
+  if (!absent) return command.Fail(NotAnswered(absent.error(), command.settings()));
 
-  nlohmann::ordered_json all = nlohmann::ordered_json::array();
+  nlohmann::ordered_json all = nlohmann::ordered_json::array(), away = nlohmann::ordered_json::array();
   for (const ListedClient& client : *clients) all.push_back(ClientJson(client));
+  for (const ListedClient& client : *absent) away.push_back(ClientJson(client));
   std::string before, after;
   if (!each && clients->size() > kFewClients) {
     before = KeepNotable(&*clients);
@@ -90,8 +115,8 @@ int RunClients(const Arguments& arguments) {
                std::to_string(client.locks()), std::to_string(client.waits()),
                fmt::format("{} s ago", client.last_seen_ms() / 1000), client.name()});
   }
-  return command.Answer({{"clients", std::move(all)}},
-                        table.empty() ? "No client has a session.\n" : before + table.Text() + after);
+  const std::string text = table.empty() ? "No client has a session.\n" : before + table.Text() + after;
+  return command.Answer({{"clients", std::move(all)}, {"absent", std::move(away)}}, text + AbsentText(*absent, each));
 }
 
 }  // namespace shoal::cli

@@ -25,6 +25,7 @@ class LockReport {
       outdated_ |= file.kept();
       for (const LockPage::Lock& lock : file.locks()) {
         ++(lock.waiting() ? waiting_ : held_);
+        absent_ |= clients[lock.session()].absent_ms() > 0;
         if (json_) AddJson(file, lock, clients[lock.session()]);
         else AddRow(file, lock, clients[lock.session()]);
       }
@@ -36,6 +37,7 @@ class LockReport {
   std::string Text() const {
     if (table_.empty()) return "Nobody holds a lock.\n";
     return table_.Text() + fmt::format("{} held, {} waiting\n", Count(held_, "lock"), waiting_) +
+           (absent_ ? "An absent client's locks go to whoever asks for them; it keeps the others for a day.\n" : "") +
            (outdated_ ? "A client that does not answer may have changed its locks since; to find it: shoal clients\n"
                       : "");
   }
@@ -44,14 +46,17 @@ class LockReport {
   static bool ToTheEnd(const pb::LockRange& range) { return range.end() == client::LockRange::kEnd; }
   static const char* KindOf(const LockPage::Lock& lock) { return lock.flock() ? "flock" : "fcntl"; }
   static const char* ModeOf(const LockPage::Lock& lock) { return lock.range().exclusive() ? "exclusive" : "shared"; }
-  static const char* StateOf(const LockPage::Lock& lock) { return lock.waiting() ? "waiting" : "held"; }
+  static const char* StateOf(const LockPage::Lock& lock, const LockPage::Client& client) {
+    if (client.absent_ms() > 0) return "absent";
+    return lock.waiting() ? "waiting" : "held";
+  }
 
   void AddJson(const LockPage::File& file, const LockPage::Lock& lock, const LockPage::Client& client) {
     using Json = nlohmann::ordered_json;
     const pb::LockRange& range = lock.range();
     locks_.push_back({{"path", file.path().empty() ? Json() : Json(file.path())},
                       {"inode", file.inode()},
-                      {"state", StateOf(lock)},
+                      {"state", StateOf(lock, client)},
                       {"kind", KindOf(lock)},
                       {"mode", ModeOf(lock)},
                       {"start", range.start()},
@@ -66,7 +71,7 @@ class LockReport {
     const pb::LockRange& range = lock.range();
     std::string bytes = fmt::format("{}-{}", range.start(), ToTheEnd(range) ? "end" : std::to_string(range.end()));
     if (range.start() == 0 && ToTheEnd(range)) bytes = "all";
-    table_.Row({file.path().empty() ? fmt::format("inode {:#x}", file.inode()) : file.path(), StateOf(lock),
+    table_.Row({file.path().empty() ? fmt::format("inode {:#x}", file.inode()) : file.path(), StateOf(lock, client),
                 KindOf(lock), ModeOf(lock), bytes, client.host(), range.pid() ? std::to_string(range.pid()) : "?",
                 fmt::format("{:x}", lock.session()), client.name()});
   }
@@ -75,7 +80,7 @@ class LockReport {
   nlohmann::ordered_json locks_ = nlohmann::ordered_json::array();
   Table table_{{"file", "state", "kind", "mode", "bytes", "host", ">process", "session", "client"}};
   uint64_t held_ = 0, waiting_ = 0;
-  bool outdated_ = false;
+  bool outdated_ = false, absent_ = false;
 };
 
 }  // namespace

@@ -1,1 +1,1 @@
-shoal_test(metaserver_locks_table_test SOURCES lock_table_test.cc LIBS shoal_metaserver)
+shoal_test(metaserver_locks_table_test SOURCES absent_clients_test.cc lock_table_test.cc LIBS shoal_metaserver)
