@@ -5,9 +5,9 @@
 #include <nlohmann/json.hpp>
 
 #include "common/proto/events.pb.h"
+#include "common/report/busiest.h"
 #include "common/report/status.h"
 #include "common/report/values.h"
-#include "tools/cli/areas/typed.h"
 #include "tools/cli/cluster_command.h"
 
 namespace shoal::cli {
@@ -15,39 +15,10 @@ namespace {
 
 constexpr int kTopRows = 8;  // of each sort, on a screen
 
-using BusyList = google::protobuf::RepeatedPtrField<pb::Busy>;
-
 // What people call a method: "GET_ATTR" is "get attr".
 std::string Lower(std::string name) {
   for (char& c : name) c = c == '_' ? ' ' : static_cast<char>(tolower(c));
   return name;
-}
-
-BusyList NamedUsers(const pb::TopResponse& top) {
-  BusyList users = top.users();
-  for (pb::Busy& user : users)
-    user.set_name(UserName(static_cast<uint32_t>(user.id())) + (user.name().empty() ? "" : " on " + user.name()));
-  return users;
-}
-
-nlohmann::ordered_json ListJson(const BusyList& list, uint32_t window_ms) {
-  nlohmann::ordered_json all = nlohmann::ordered_json::array();
-  for (const auto& busy : list) {
-    nlohmann::ordered_json one;
-    PutName(one, "name", busy.name());
-    one["id"] = busy.id();
-    one.update(ActivityJson(busy.activity(), window_ms));
-    all.push_back(std::move(one));
-  }
-  return all;
-}
-
-nlohmann::ordered_json ToJson(const pb::TopResponse& top) {
-  const uint32_t ms = top.window_ms();
-  return {{"window_seconds", ms / 1000.0},          {"all", ActivityJson(top.all(), ms)},
-          {"mounts", ListJson(top.mounts(), ms)},   {"operations", ListJson(top.operations(), ms)},
-          {"servers", ListJson(top.servers(), ms)}, {"directories", ListJson(top.directories(), ms)},
-          {"users", ListJson(NamedUsers(top), ms)}};
 }
 
 std::string ListText(const char* title, const BusyList& list, uint32_t window_ms, bool methods = false) {
@@ -88,9 +59,9 @@ int RunTop(const Arguments& arguments) {
   for (;;) {
     auto top = command.metaserver().Call<pb::TopResponse>(pb::TOP, request);
     if (!top) return command.Fail(Failure::Unreachable(top.error(), "shoal status"));
-    if (once) return command.Answer(ToJson(*top), ToText(*top));
+    if (once) return command.Answer(BusiestJson(*top), ToText(*top));
     if (command.json()) {
-      command.PrintLine(ToJson(*top));
+      command.PrintLine(BusiestJson(*top));
     } else {
       fmt::print("{}{}\n", isatty(STDOUT_FILENO) ? "\x1b[H\x1b[2J" : "", PrintableLines(ToText(*top)));
     }

@@ -4,7 +4,6 @@
 #include <grp.h>
 #include <pwd.h>
 
-#include <map>
 #include <optional>
 #include <utility>
 
@@ -123,13 +122,6 @@ Result<uint32_t> ParseGroup(const std::string& text) {
 std::string GroupName(uint32_t gid) {
   const group* named = getgrgid(gid);
   return named ? named->gr_name : std::to_string(gid);
-}
-
-std::string UserName(uint32_t uid) {
-  static std::map<uint32_t, std::string> names;  // cached, as each getpwuid reads a file or asks a server
-  const auto [name, is_new] = names.try_emplace(uid, std::to_string(uid));
-  if (const passwd* user = is_new ? getpwuid(uid) : nullptr) name->second = user->pw_name;
-  return name->second;
 }
 
 }  // namespace shoal::cli

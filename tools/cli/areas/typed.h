@@ -7,6 +7,7 @@
 #include <string>
 
 #include "common/base/result.h"
+#include "common/report/user_name.h"
 
 namespace shoal::cli {
 
@@ -24,8 +25,6 @@ std::string FormatPeriod(std::chrono::seconds period);
 
 // Returns the uid for a user name that this machine knows, or for a number. "+1000" is always read as a number.
 Result<uint32_t> ParseUser(const std::string& text);
-// Returns the user's name on this machine, which is also what a mount shows, or else the uid as text. Not thread-safe.
-std::string UserName(uint32_t uid);
 // Convert between group names and gids, as ParseUser and UserName do for users.
 Result<uint32_t> ParseGroup(const std::string& text);
 std::string GroupName(uint32_t gid);
