@@ -60,6 +60,7 @@ add_library(shoal_metaserver STATIC
   survey/chunk_check.cc survey/events_ops.cc survey/file_walk.cc survey/fsck.cc
   survey/health.cc survey/health_codes.cc survey/census.cc survey/troubled_names.cc survey/placement_check.cc survey/scrub_ops.cc
   survey/health_notes.cc survey/status_ops.cc survey/stop_check.cc survey/top_ops.cc survey/walk_runs.cc survey/why_ops.cc
+  survey/stalling_clients.cc
   survey/chunk_check_parts.cc survey/heal_watch.cc survey/policy_watch.cc
   survey/area_gauges.cc survey/area_watch.cc survey/chunk_users.cc survey/held_walk.cc survey/past_paths.cc
   survey/policy_check.cc survey/loss_scan.cc survey/absences.cc survey/chunk_count.cc survey/chunk_moment.cc

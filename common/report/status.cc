@@ -211,27 +211,6 @@ std::string WaitingText(const pb::Overview& overview) {
                      Count(waiting, "chunk") + (waiting == 1 ? " has" : " have"));
 }
 
-std::string RecoveryText(const pb::Overview& overview) {
-  const pb::Progress& recovery = overview.recovery();
-  if (recovery.left() == 0 && recovery.waiting() == 0 && overview.status().chunks_short() == 0) return "idle\n";
-  if (recovery.left() == 0 && overview.awaited().empty()) return WaitingText(overview);
-  if (recovery.left() == 0 && LacksSpareServer(overview))
-    return fmt::format("waiting for {}: no other chunkserver can take what is missing\n", FirstOf(overview.awaited()));
-  if (recovery.left() == 0) {
-    const auto seconds = std::chrono::ceil<std::chrono::seconds>(FromMilliseconds(overview.repair_in_ms()));
-    return fmt::format("repair starts in {} unless {} return{}\n", FormatDuration(seconds), FirstOf(overview.awaited()),
-                       overview.awaited_size() == 1 ? "s" : "");
-  }
-  const uint64_t all = recovery.done() + recovery.left();
-  const double part = static_cast<double>(recovery.done()) / static_cast<double>(all);
-  const auto seconds = std::chrono::ceil<std::chrono::seconds>(FromMilliseconds(recovery.left_ms()));
-  std::string what = all == 1 ? "copy" : "copies";
-  if (!overview.parts().empty()) what += all == 1 ? " or part" : " or parts";
-  return fmt::format("{} {} of {} missing {} made, {}/s{}\n", Bar(part, 20), recovery.done(), all, what,
-                     FormatSize(recovery.bytes_per_second()),
-                     recovery.left_ms() ? ", " + FormatDuration(seconds) + " left" : "");
-}
-
 std::string Ago(int64_t ns) {
   return FormatDuration(std::chrono::floor<std::chrono::seconds>(TimeBetween(ns, WallClock()))) + " ago";
 }
@@ -318,6 +297,27 @@ std::string ClientsText(const pb::ClusterStatusResponse& status) {
 size_t FindingsShown(size_t findings) {
   static const size_t kAllShown = TestCap<size_t>(10, 3);
   return findings <= kAllShown ? findings : 3;
+}
+
+std::string RecoveryText(const pb::Overview& overview) {
+  const pb::Progress& recovery = overview.recovery();
+  if (recovery.left() == 0 && recovery.waiting() == 0 && overview.status().chunks_short() == 0) return "idle\n";
+  if (recovery.left() == 0 && overview.awaited().empty()) return WaitingText(overview);
+  if (recovery.left() == 0 && LacksSpareServer(overview))
+    return fmt::format("waiting for {}: no other chunkserver can take what is missing\n", FirstOf(overview.awaited()));
+  if (recovery.left() == 0) {
+    const auto seconds = std::chrono::ceil<std::chrono::seconds>(FromMilliseconds(overview.repair_in_ms()));
+    return fmt::format("repair starts in {} unless {} return{}\n", FormatDuration(seconds), FirstOf(overview.awaited()),
+                       overview.awaited_size() == 1 ? "s" : "");
+  }
+  const uint64_t all = recovery.done() + recovery.left();
+  const double part = static_cast<double>(recovery.done()) / static_cast<double>(all);
+  const auto seconds = std::chrono::ceil<std::chrono::seconds>(FromMilliseconds(recovery.left_ms()));
+  std::string what = all == 1 ? "copy" : "copies";
+  if (!overview.parts().empty()) what += all == 1 ? " or part" : " or parts";
+  return fmt::format("{} {} of {} missing {} made, {}/s{}\n", Bar(part, 20), recovery.done(), all, what,
+                     FormatSize(recovery.bytes_per_second()),
+                     recovery.left_ms() ? ", " + FormatDuration(seconds) + " left" : "");
 }
 
 bool IsHealthy(const pb::TopResponse& top) { return AssessCluster(top.overview()) == Assessment::kWell; }

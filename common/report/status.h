@@ -6,6 +6,7 @@
 
 namespace shoal::pb {
 class Activity;
+class Overview;
 class TopResponse;
 }  // namespace shoal::pb
 
@@ -17,6 +18,8 @@ bool IsHealthy(const pb::TopResponse& top);
 nlohmann::ordered_json StatusJson(const pb::TopResponse& top);
 // Without `everything`, many servers are summed up by rack, and long lists are shortened.
 std::string StatusText(const pb::TopResponse& top, bool everything = false);
+// Returns a line that says how far the repair of missing copies is, or what it waits for.
+std::string RecoveryText(const pb::Overview& overview);
 // How many of so many findings of one kind are shown, where the rest can be asked for.
 size_t FindingsShown(size_t findings);
 // Rates and mean times, of what happened in `window_ms`.

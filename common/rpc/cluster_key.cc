@@ -73,7 +73,12 @@ Status ParseKeySetting(std::string_view line, ClusterKey& key) {
 
 Error KeyError(int error, const std::string& path) {
   Error why = ErrnoError(error, "cannot read the cluster key " + path);
-  if (why.code == ErrorCode::kNotFound) why.message += " (to create one: shoal key create " + Quoted(path) + ")";
+  if (why.code == ErrorCode::kNotFound) {
+    why.message +=
+        " (ask the administrator for a key, made with 'shoal key client NAME', and name its file in the "
+        "setting 'key'; only for a new cluster: shoal key create " +
+        Quoted(path) + ")";
+  }
   if (why.code != ErrorCode::kAccessDenied) return why;
   if (const passwd* servers = getpwnam("shoal"); servers && servers->pw_uid == geteuid()) {
     why.message += " (servers run as the user shoal, who must own it: chown shoal: " + Quoted(path) + ")";

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <ranges>
 
 #include "common/base/clock.h"
 #include "common/base/test_cap.h"
@@ -18,7 +19,7 @@ namespace shoal::meta {
 namespace {
 
 constexpr Duration kWindow = 5s;
-constexpr Duration kKeepEvery = 300s;
+constexpr Duration kKeepEvery = 30s;
 const size_t kShown = TestCap<size_t>(20, 6);  // of each sort
 const size_t kMountsAtOnce = TestCap<size_t>(1000, 20);
 constexpr Duration kNamesFor = 60s;
@@ -89,11 +90,15 @@ Top::Top(const CoreContext& context, SessionTable& sessions)
       now_(std::make_shared<Window>()),
       next_(env_.loop),
       homes_(kHomes),
-      users_(kHomes) {
+      users_(kHomes),
+      former_files_(kHomes) {
   history_.Load(*env_.options.files.files, env_.options.data_dir);
 }
 
-void Top::Register() { driver_.SetCounter(this); }
+void Top::Register() {
+  driver_.SetCounter(this);
+  applier_.Watch(KeyKind::kChunk, this);
+}
 
 Task<Status> Top::Start() {
   now_->start = kept_ = std::chrono::steady_clock::now();
@@ -162,6 +167,13 @@ void Top::Count(const pb::HeartbeatRequest& heartbeat) {
   }
 }
 
+void Top::Changed(const RecordChange& change) {
+  const auto* before = static_cast<const pb::ChunkRecord*>(change.before);
+  if (!before || !before->inode() || before->references() > 0) return;
+  const uint64_t chunk = change.key.number(0);
+  former_files_[Hash(chunk) % kHomes] = {chunk, before->inode()};
+}
+
 void Top::Roll() {
   const SteadyTime now = std::chrono::steady_clock::now();
   last_ms_ = static_cast<uint32_t>((now - now_->start) / 1ms);
@@ -207,7 +219,10 @@ Task<void> Top::PlaceTraffic(std::shared_ptr<Window> window) {
     for (const auto& [chunk, sums] : chunks) {
       TRY_ASSIGN(const pb::ChunkRecord* record, view.GetChunk(ChunkId(chunk)));
       // A chunkserver does not know through which file a shared chunk was read.
-      inodes.push_back(record && record->references() == 0 ? record->inode() : 0);
+      const auto& [known, former] = former_files_[Hash(chunk) % kHomes];
+      if (record && record->references() > 0) inodes.push_back(0);
+      else if (record && record->inode()) inodes.push_back(record->inode());
+      else inodes.push_back(known == chunk ? former : 0);
     }
     return {};
   };
@@ -247,15 +262,19 @@ Task<std::vector<Top::Mount>> Top::FindMounts(std::shared_ptr<Window> window) co
     one.sums.Add(sums);
     if (++looked % kMountsAtOnce == 0) co_await env_.loop.Yield();
   }
-  std::vector<SessionId> renamed;
-  for (const auto& [id, session] : sessions_.all()) {
-    if (!session->former_names.empty()) renamed.push_back(id);
-  }
+  // A client that only reads or writes has sent the metaserver nothing, so look at all sessions.
+  std::vector<SessionId> candidates;
+  if (!window->clients.empty()) candidates.assign_range(std::views::keys(sessions_.all()));
   std::unordered_map<std::string, std::string> now;
-  for (const SessionId id : renamed) {
+  for (const SessionId id : candidates) {
     if (const Session* session = sessions_.Find(id)) {
-      for (const std::string& name : session->former_names)
-        now[NameOf(*session, name)] = NameOf(*session, session->name);
+      const std::string current = NameOf(*session, session->name);
+      bool transfers = window->clients.contains(current);
+      for (const std::string& name : session->former_names) {
+        now[NameOf(*session, name)] = current;
+        transfers |= window->clients.contains(NameOf(*session, name));
+      }
+      if (transfers) by_name.try_emplace(current, Mount{.session = id.value});
     }
     if (++looked % kMountsAtOnce == 0) co_await env_.loop.Yield();
   }

@@ -13,6 +13,7 @@
 #include "common/base/event_loop.h"
 #include "common/base/ids.h"
 #include "metaserver/events/history.h"
+#include "metaserver/txn/applier.h"
 #include "metaserver/txn/call.h"
 #include "metaserver/txn/component.h"
 #include "metaserver/txn/context.h"
@@ -42,7 +43,7 @@ struct ActivitySums {
 
 // Counts what passes in windows of some seconds; the last whole one is what is shown, and sums of all are kept
 // (History). Counting takes well under a microsecond. Owner: Core; namespace thread.
-class Top final : public Component, public CallCounter, CoreContext {
+class Top final : public Component, public CallCounter, public RecordWatcher, CoreContext {
  public:
   // Takes in the history of before.
   Top(const CoreContext& context, SessionTable& sessions);
@@ -58,8 +59,8 @@ class Top final : public Component, public CallCounter, CoreContext {
 
   // The last whole window. Names of directories are looked up first, as far as that has to be.
   Task<void> Fill(pb::TopResponse* out, std::function<std::string(uint32_t)> server_name);
-  // How far back: an hour, a day, or a month at most. It goes on after a restart, but for the last minutes after a
-  // kill.
+  // How far back: an hour, a day, or a month at most. It goes on after a restart, but for the last half minute after
+  // a kill.
   void FillHistory(uint32_t seconds, pb::TopResponse* out) const { history_.Fill(seconds, out); }
   // Until there is a later window than `window`, or the deadline.
   Task<void> WaitForNext(uint64_t window, SteadyTime deadline);
@@ -68,9 +69,9 @@ class Top final : public Component, public CallCounter, CoreContext {
   static constexpr size_t kMethods = 256;
   static constexpr size_t kHomes = 1 << 15;
   struct Mount {
-    std::string name;
+    std::string name{};
     uint64_t session = 0;
-    ActivitySums sums;
+    ActivitySums sums{};
   };
   using User = std::pair<SessionId, uint32_t>;
   struct Window {
@@ -86,6 +87,7 @@ class Top final : public Component, public CallCounter, CoreContext {
     Busiest<uint64_t, ActivitySums> chunks{128};
     std::vector<Mount> mounts;  // the busiest, once they were found among many
   };
+  void Changed(const RecordChange& change) override;
   void Roll();
   void Keep();
   Task<std::vector<Mount>> FindMounts(std::shared_ptr<Window> window) const;
@@ -105,7 +107,10 @@ class Top final : public Component, public CallCounter, CoreContext {
   SteadyTime kept_{};  // when it was written last
   // In which directory an inode was last seen; one place for each hash.
   std::vector<std::pair<uint64_t, uint64_t>> homes_;
-  std::vector<std::pair<uint64_t, User>> users_;     // in the same way: who last opened a file or asked for its chunks
+  std::vector<std::pair<uint64_t, User>> users_;  // in the same way: who last opened a file or asked for its chunks
+  // In the same way: the file that a chunk had before its last change. A rewrite or a rename deletes chunks
+  // before their traffic is placed.
+  std::vector<std::pair<uint64_t, uint64_t>> former_files_;
   std::unordered_map<uint64_t, std::string> names_;  // of directories
   SteadyTime names_since_{};
   std::unique_ptr<EventLoop::Timer> timer_;

@@ -610,9 +610,12 @@ Task<void> Leases::Ask(SessionId id, std::vector<Wanted> wanted) {
   SteadyTime until = sessions_.Running() + env_.options.session_timeout;
   // Keep extending the client's deadline while its write is waiting for another client's lease.
   std::unique_ptr<EventLoop::Timer> watch;
+  const auto waits = [&] {
+    return std::ranges::any_of(wanted, [&](const Wanted& one) { return writing_.contains({id, one.inode}); });
+  };
+  const OpenRecalls::Entry listed(sessions_.recalls(), {id, wanted.front().inode, sessions_.Running(), waits});
   const std::function<void()> look = [&] {
-    if (std::ranges::any_of(wanted, [&](const Wanted& one) { return writing_.contains({id, one.inode}); }))
-      until = sessions_.Running() + env_.options.session_timeout;
+    if (waits()) until = sessions_.Running() + env_.options.session_timeout;
     watch = env_.loop.RunAfter(env_.options.session_timeout / kLooksAtWaiters, look);
   };
   look();

@@ -15,6 +15,7 @@
 #include "common/rpc/rpc.h"
 #include "metaserver/events/kinds.h"
 #include "metaserver/sessions/known_files.h"
+#include "metaserver/sessions/open_recalls.h"
 #include "metaserver/txn/applier.h"
 #include "metaserver/txn/component.h"
 #include "metaserver/txn/context.h"
@@ -141,6 +142,7 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
   void AddKnown(SessionId session, InodeId inode);
   // Ends that record. Starts deleting the file if it has no name left, and nobody else holds it.
   void Disown(SessionId session, InodeId inode);
+  OpenRecalls& recalls() { return recalls_; }
   KnownFiles& known() { return known_; }
   const KnownFiles& known() const { return known_; }
   // Runs the OnClosed callbacks. Call when the session no longer has the file open for writing, though it may still
@@ -178,6 +180,7 @@ class Sessions final : public Component, public RecordWatcher, CoreContext {
 
   SessionTable& table_;
   KnownFiles known_;
+  OpenRecalls recalls_;
   std::vector<std::function<void(SessionId)>> on_gone_, on_loaded_, on_back_, on_ended_;
   std::function<Task<void>(SessionId)> on_lapsing_;
   std::function<void(const Session&)> on_leaving_;

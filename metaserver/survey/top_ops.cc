@@ -20,6 +20,7 @@
 #include "metaserver/survey/health_notes.h"
 #include "metaserver/survey/policy_watch.h"
 #include "metaserver/survey/server_list.h"
+#include "metaserver/survey/stalling_clients.h"
 #include "metaserver/survey/status_ops.h"
 #include "metaserver/txn/background.h"
 #include "metaserver/txn/primacy.h"
@@ -203,8 +204,12 @@ Task<Status> TopOps::FillOverview(pb::Overview* out) {
   }
   co_await background_.loop().Yield();
   const std::vector<std::string> crashes = crashes_.Find(journal_, WallClock());
-  for (pb::HealthCheck& check : CheckHealth(*out, writable, restoring, cluster_backups_.NewerThanRestored(), crashes))
-    *out->add_checks() = std::move(check);
+  std::vector<pb::HealthCheck> checks =
+      CheckHealth(*out, writable, restoring, cluster_backups_.NewerThanRestored(), crashes);
+  const std::vector<pb::HealthCheck> stalling = co_await FindStallingClients(sessions_, driver_, store_);
+  checks.append_range(stalling);
+  std::ranges::stable_sort(checks, std::ranges::greater(), &pb::HealthCheck::severity);
+  out->mutable_checks()->Add(checks.begin(), checks.end());
   NoteExpiringKeys(client_keys_, out);
   NoteSingleCopies(servers_, default_copies_, out);
   NoteClones(servers_, out);

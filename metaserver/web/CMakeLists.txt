@@ -1,6 +1,6 @@
 # The cluster's web page, which both the metaserver and `shoal web` serve.
-add_library(shoal_web STATIC files.cc pages.cc)
-target_link_libraries(shoal_web PUBLIC shoal_daemon shoal_common PRIVATE shoal_report)
+add_library(shoal_web STATIC files.cc overview.cc pages.cc)
+target_link_libraries(shoal_web PUBLIC shoal_daemon shoal_common PRIVATE shoal_metaserver shoal_report)
 set(web ${CMAKE_CURRENT_SOURCE_DIR})
 set(pages ${web}/index.html ${web}/style.css ${web}/app.js)
 # files.cc embeds the pages with the assembler's .incbin, and ccache does not notice when such files change. So put

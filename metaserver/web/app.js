@@ -3,12 +3,34 @@
 
 const $ = (selector, from = document) => from.querySelector(selector);
 
+// Shows the characters that would reverse the rest of a line as their code points.
+const plain = text => text.replace(/[\u202a-\u202e\u2066-\u2069]/g, c => `<U+${c.charCodeAt(0).toString(16).toUpperCase()}>`);
+const nodeOf = child => typeof child === 'string' ? new Text(plain(child)) : child;
+
 // make('li', {class: 'x'}, 'text', otherElement)
 function make(name, attributes, ...children) {
   const element = name.startsWith('svg:') ? document.createElementNS('http://www.w3.org/2000/svg', name.slice(4)) : document.createElement(name);
   for (const [key, value] of Object.entries(attributes || {})) element.setAttribute(key, value);
-  element.append(...children);
+  element.append(...children.map(nodeOf));
   return element;
+}
+
+// Gives `parent` these children by changing only what differs, so that the selection and the focus stay.
+function update(parent, ...children) {
+  const wanted = children.map(nodeOf);
+  wanted.forEach((node, i) => {
+    const old = parent.childNodes[i];
+    if (old?.isEqualNode(node)) return;
+    if (!old || (old.nodeName === 'LI' && wanted.slice(i + 1).some(later => later.isEqualNode(old)))) parent.insertBefore(node, old ?? null);
+    else if (old.nodeName !== node.nodeName) old.replaceWith(node);
+    else if (old instanceof Text) old.data = node.data;
+    else {
+      for (const name of old.getAttributeNames()) if (!node.hasAttribute(name)) old.removeAttribute(name);
+      for (const {name, value} of node.attributes) old.setAttribute(name, value);
+      update(old, ...node.childNodes);
+    }
+  });
+  while (parent.childNodes.length > wanted.length) parent.lastChild.remove();
 }
 
 // ---- numbers for people ----
@@ -37,7 +59,7 @@ const ago = date => date ? span(Math.max(0, (Date.now() - Date.parse(date)) / 10
 
 // Rows of cells under headings; the first cell names the row.
 function fillTable(table, headings, rows) {
-  table.replaceChildren(make('tr', {}, ...headings.map(h => make('th', {scope: 'col'}, h))), ...rows.map(([name, ...cells]) =>
+  update(table, make('tr', {}, ...headings.map(h => make('th', {scope: 'col'}, h))), ...rows.map(([name, ...cells]) =>
     make('tr', {}, make('th', {scope: 'row'}, name), ...cells.map(cell => make('td', {}, cell)))));
 }
 
@@ -59,6 +81,8 @@ function ceiling(value, binary) {
   return [1, 2, 4, 5, 10].find(f => f * power >= value) * power;
 }
 
+const pointers = new Map();  // for the chart under the pointer: its place, as a part of the chart's width
+
 function draw(figure, chart, samples) {
   const width = Math.max(figure.clientWidth - 34, 200);
   const now = samples.length ? samples[samples.length - 1].at : Date.now();
@@ -77,37 +101,40 @@ function draw(figure, chart, samples) {
   all.forEach((values, i) => {
     // A metaserver that was down leaves a gap, too.
     const follows = j => j && values[j - 1] !== null && samples[j].at - samples[j - 1].at < 3000 * Math.max(5, samples[j].window_seconds);
-    const point = (value, j) => value === null ? '' : `${follows(j) ? 'L' : 'M'}${x(samples[j].at).toFixed(1)} ${y(value).toFixed(1)}`;
-    const line = values.map(point).join('');
-    svg.append(make('svg:path', {d: line, stroke: COLORS[i]}));
+    const place = j => `${x(samples[j].at).toFixed(1)} ${y(values[j]).toFixed(1)}`;
+    const line = values.map((value, j) => value === null ? '' : (follows(j) ? 'L' : 'M') + place(j)).join('');
+    // A sample without neighbours makes no line, so it gets a dot.
+    const isLone = j => values[j] !== null && !follows(j) && ((values[j + 1] ?? null) === null || !follows(j + 1));
+    const dots = values.map((value, j) => isLone(j) ? `M${place(j)}h0` : '').join('');
+    svg.append(make('svg:path', {d: line, stroke: COLORS[i]}), make('svg:path', {class: 'dots', d: dots, stroke: COLORS[i]}));
   });
-  const cursor = make('svg:line', {class: 'cursor', y1: 6, y2: HEIGHT - BOTTOM});
-  svg.append(cursor);
 
-  const caption = make('figcaption', {}, chart.title);
-  const tell = sample => {
-    while (caption.childNodes.length > 1) caption.lastChild.remove();
-    chart.series.forEach(([name, value], i) => {
-      const label = make('span', {}, `${name} ${sample && value(sample) !== null ? chart.unit(value(sample)) : '–'}`);
-      if (chart.series.length > 1) label.prepend(make('i', {style: `background: ${COLORS[i]}`}));
-      caption.append(label);
-    });
-    if (sample && sample !== samples[samples.length - 1]) caption.append(make('span', {}, range ? new Date(sample.at).toLocaleString() : clock(new Date(sample.at))));
-  };
-  tell(samples[samples.length - 1]);
+  // The caption tells of the sample under the pointer, or else of the newest.
+  const pointed = pointers.has(figure) && samples.length ? start + (pointers.get(figure) * width - LEFT) / (width - LEFT) * (now - start) : null;
+  const sample = pointed === null ? samples.at(-1) : samples.reduce((a, b) => Math.abs(a.at - pointed) < Math.abs(b.at - pointed) ? a : b);
+  const caption = make('figcaption', {}, chart.title, ...chart.series.map(([name, value], i) =>
+    make('span', {}, ...chart.series.length > 1 ? [make('i', {style: `background: ${COLORS[i]}`})] : [],
+         `${name} ${sample && value(sample) !== null ? chart.unit(value(sample)) : '–'}`)));
   svg.setAttribute('aria-label', caption.textContent + `; maximum of the last ${span((now - start) / 1000)}: ` + chart.unit(Math.max(0, ...all.flat())));
-  svg.onpointermove = event => {
-    if (!samples.length) return;
-    const box = svg.getBoundingClientRect();
-    const at = start + ((event.clientX - box.left) / box.width * width - LEFT) / (width - LEFT) * (now - start);
-    const nearest = samples.reduce((a, b) => Math.abs(a.at - at) < Math.abs(b.at - at) ? a : b);
-    cursor.setAttribute('x1', x(nearest.at));
-    cursor.setAttribute('x2', x(nearest.at));
-    cursor.style.visibility = 'visible';
-    tell(nearest);
+  if (pointed !== null) {
+    svg.append(make('svg:line', {class: 'cursor', x1: x(sample.at), x2: x(sample.at), y1: 6, y2: HEIGHT - BOTTOM}));
+    caption.append(make('span', {}, range ? new Date(sample.at).toLocaleString() : clock(new Date(sample.at))));
+  }
+  update(figure, caption, svg);
+}
+
+function makeFigure(chart) {
+  const figure = make('figure');
+  figure.onpointermove = event => {
+    const box = $('svg', figure).getBoundingClientRect();
+    pointers.set(figure, (event.clientX - box.left) / box.width);
+    draw(figure, chart, history);
   };
-  svg.onpointerleave = () => { cursor.style.visibility = 'hidden'; tell(samples[samples.length - 1]); };
-  figure.replaceChildren(caption, svg);
+  figure.onpointerleave = () => {
+    pointers.delete(figure);
+    draw(figure, chart, history);
+  };
+  return figure;
 }
 
 let history = [], range = '';  // as the path of the question ends
@@ -125,15 +152,15 @@ async function askHistory() {
 }
 function showHistory() {
   const box = $('#charts');
-  while (box.children.length < CHARTS.length) box.append(make('figure'));
-  CHARTS.forEach((chart, i) => { if (!box.children[i].matches(':hover')) draw(box.children[i], chart, history); });
+  if (!box.children.length) box.append(...CHARTS.map(makeFigure));
+  CHARTS.forEach((chart, i) => draw(box.children[i], chart, history));
 }
 
 // ---- the rest of the page ----
 
 const SIGNS = {good: '✓', info: '·', warning: '!', error: '✕'};
 
-const FEW_FINDINGS = 10, FEW_SERVERS = 40, MOST_DISKS = 20;
+const FEW_FINDINGS = 10, FEW_SERVERS = 40, MOST_DISKS = 20, MOST_BUSY = 8;
 const sum = (list, value) => list.reduce((all, one) => all + value(one), 0);
 const command = text => make('code', {}, text);
 
@@ -153,18 +180,30 @@ function folded(checks) {
   });
 }
 
+function showVerdict(severity, text, title) {
+  $('#health').className = severity;
+  update($('#health'), `${SIGNS[severity]} ${text}`);
+  document.title = title;
+}
+
+// A problem, with its effects and the next steps after the last finding of its kind, as `shoal health` has them.
+function problem(check, next, health) {
+  const details = next?.code === check.code ? [] : [
+    ...health.filter(c => c.cause === check.code).map(c => `so: ${c.text} (${c.code})`),
+    ...[...new Set(health.filter(c => (c.cause ?? c.code) === check.code && c.next).map(c => `next: ${c.next}`))].slice(0, FEW_FINDINGS)];
+  return make('li', {}, make('b', {class: check.severity}, check.code), check.text, ' ', make('small', {}, command('shoal health ' + check.code)),
+              ...details.map(text => make('p', {class: 'soft'}, text)));
+}
+
 function showHealth(status) {
   const worst = status.health.some(c => c.severity === 'error') ? 'error' : status.healthy ? 'good' : 'warning';
-  const badge = $('#health');
-  badge.className = worst;
-  const problems = !status.complete && status.troubles.length === 1 ? 'Not known yet' : count(status.troubles.length, 'problem');
-  badge.textContent = `${SIGNS[worst]} ${status.healthy ? 'All is well' : problems}`;
-  document.title = (status.healthy ? '' : `(${status.troubles.length}) `) + 'Shoal';
+  const causes = status.health.filter(c => !c.cause), troubles = causes.filter(c => c.severity !== 'info').length;
+  const problems = !status.complete && status.troubles.length === 1 ? 'Not known yet' : count(troubles, 'problem');
+  showVerdict(worst, status.healthy ? 'All is well' : problems, (status.healthy ? '' : `(${troubles}) `) + 'Shoal');
   $('#troubles').hidden = !status.health.length;
-  $('#troubles h2').textContent = status.healthy ? 'Notes' : 'Problems';
-  $('#troubles ul').replaceChildren(...folded(status.health).map(c =>
-    make('li', {}, make('b', {class: c.severity}, c.code), c.text, ' ', make('small', {}, command('shoal health ' + c.code)))));
-  $('#cluster').textContent = `cluster ${status.cluster.slice(0, 8)}, version ${status.version}, up ${span(status.uptime_seconds)}`;
+  update($('#troubles h2'), status.healthy ? 'Notes' : 'Problems');
+  update($('#troubles ul'), ...folded(causes).map((check, i, all) => problem(check, all[i + 1], status.health)));
+  update($('#cluster'), `cluster ${status.cluster.slice(0, 8)}, version ${status.version}, up ${span(status.uptime_seconds)}`);
 }
 
 function showFigures(status) {
@@ -177,7 +216,7 @@ function showFigures(status) {
     [bytes(a.written_bytes_per_second) + '/s', 'written'],
     [number(clients), clients === 1 ? 'client' : 'clients'],
   ];
-  $('#figures').replaceChildren(...figures.map(([value, what]) => make('p', {}, make('strong', {}, value), make('span', {class: 'soft'}, what))));
+  update($('#figures'), ...figures.map(([value, what]) => make('p', {}, make('strong', {}, value), make('span', {class: 'soft'}, what))));
 }
 
 // A name, a bar and the fill, of one server or of a rack.
@@ -206,10 +245,6 @@ function rackRows(status, mean) {
   return racks.flatMap(({rack, servers, down}) => {
     const open = openRacks.has(rack);
     const button = make('button', {type: 'button', 'aria-expanded': open, value: rack}, rack || 'no rack');
-    button.onclick = () => {
-      if (!openRacks.delete(rack)) openRacks.add(rack);
-      showServers(status);
-    };
     const state = down ? make('span', {class: 'tag error'}, `${down} of ${servers.length} down`) : make('small', {}, ' ' + count(servers.length, 'server'));
     const inside = open ? servers.sort((a, b) => isDown(b) - isDown(a)).map(server => serverRow(server, mean)) : [];
     for (const row of inside) row.classList.add('inside');
@@ -220,11 +255,15 @@ function rackRows(status, mean) {
 function showServers(status) {
   const live = status.servers.length - sum(status.servers, isDown), many = status.servers.length > FEW_SERVERS;
   const mean = live > 1 ? status.filled_bytes / Math.max(1, status.capacity_bytes) : null;
-  $('#servers small').textContent = `${live} of ${status.servers.length} live` + (live > 1 ? '; the mark shows the mean fill' : '');
-  const list = $('#servers ul'), focused = list.contains(document.activeElement) ? document.activeElement.value : null;
+  update($('#servers small'), `${live} of ${status.servers.length} live` + (live > 1 ? '; the mark shows the mean fill' : ''));
+  const list = $('#servers ul');
   list.classList.toggle('racks', many);
-  list.replaceChildren(...(many ? rackRows(status, mean) : status.servers.map(server => serverRow(server, mean))));
-  [...list.querySelectorAll('button')].find(button => button.value === focused)?.focus({preventScroll: true});
+  update(list, ...(many ? rackRows(status, mean) : status.servers.map(server => serverRow(server, mean))));
+  list.onclick = ({target}) => {
+    if (!target.matches('button')) return;
+    if (!openRacks.delete(target.value)) openRacks.add(target.value);
+    showServers(status);
+  };
 }
 
 function scrubbing(scrub) {
@@ -236,8 +275,8 @@ function scrubbing(scrub) {
 function showMetaservers({metaservers}) {
   $('#metaservers').hidden = !metaservers;
   if (!metaservers) return;
-  $('#metaservers small').textContent = metaservers.survives_one_failure ? 'any one may fail' :
-    `one more failure can stop the file system, as ${metaservers.why_not}`;
+  update($('#metaservers small'), metaservers.survives_one_failure ? 'any one may fail' :
+    `one more failure can stop the file system, as ${metaservers.why_not}`);
   fillTable($('#metaservers table'), ['metaserver', 'state', 'address', 'version', 'etcd'], metaservers.members.map(one =>
     [one.name, one.text, one.address, one.version || '–', one.etcd_votes ? 'votes' : one.etcd_problem || '–']));
 }
@@ -245,26 +284,26 @@ function showMetaservers({metaservers}) {
 function showAreas({areas}) {
   $('#areas').hidden = !areas || !(areas.directories.length || areas.trash_names);
   if (!areas) return;
-  $('#areas small').textContent = `${bytes(areas.trash_bytes)} in the trash, ${bytes(areas.snapshot_bytes)} in ${count(areas.snapshots, 'snapshot')}` +
-    (areas.directories_left_out ? `; ${number(areas.directories_left_out)} more not shown` : '');
-  const used = (unit, n, limit) => unit(n) + (limit === null ? '' : ' of ' + unit(limit));
+  update($('#areas small'), `${bytes(areas.trash_bytes)} in the trash, ${bytes(areas.snapshot_bytes)} in ${count(areas.snapshots, 'snapshot')}` +
+    (areas.directories_left_out ? `; ${number(areas.directories_left_out)} more not shown` : ''));
   const marked = (text, warn) => make('span', warn ? {class: 'tag warning'} : {}, text);
-  fillTable($('#areas table'), ['directory', 'quota', 'largest owners', 'trash', 'snapshots', 'newest'], areas.directories.map(({quota, ...one}) => [
-    one.path ?? atob(one.path_b64),
-    quota ? marked(`${used(bytes, quota.used_bytes, quota.max_bytes)}, ${used(number, quota.files, quota.max_files)} files`, quota.near) : '–',
-    quota?.owners?.length ? make('span', {}, ...quota.owners.map(owner =>
-      make('div', {}, marked(`${owner.kind} ${owner.id}: ${used(bytes, owner.used_bytes, owner.max_bytes)}`, owner.near)))) : '–',
+  fillTable($('#areas table'), ['directory', 'used of its quota', 'largest owners', 'trash', 'snapshots', 'newest'], areas.directories.map(({quota, ...one}) => [
+    one.label,
+    quota ? marked(quota.text, quota.near) : '–',
+    quota?.owners?.length ? make('span', {}, ...quota.owners.map(owner => make('div', {}, marked(owner.text, owner.near)))) : '–',
     one.trash || one.trash_names ? bytes(one.trash_bytes) : '–',
     one.snapshots ? `${number(one.snapshots)} (${bytes(one.snapshot_bytes)})` : '–',
     marked(one.snapshots ? ago(one.newest_snapshot_time) : '–', one.schedule_failure)]));
 }
 
 function showDisks(status) {
-  let disks = status.servers.flatMap(server => server.disks.map(disk => [`${server.name}:${disk.path}`, disk]));
-  const states = ['ok', 'failed', 'hung', 'full'].map(state =>
-    [state, sum(disks, ([, disk]) => disk.state === state) + sum(status.servers, s => s.disks_left_out?.[state] ?? 0)]);
+  const known = (server, state) => state === 'ok' && isDown(server) ? 'server down' : state;
+  let disks = status.servers.flatMap(server => server.disks.map(disk => [`${server.name}:${disk.path}`, {...disk, state: known(server, disk.state)}]));
+  const leftOut = (server, state) => sum(Object.entries(server.disks_left_out ?? {}), ([reported, n]) => known(server, reported) === state ? n : 0);
+  const states = ['ok', 'failed', 'hung', 'full', 'server down'].map(state =>
+    [state, sum(disks, ([, disk]) => disk.state === state) + sum(status.servers, server => leftOut(server, state))]);
   const many = status.servers.some(server => server.disks_left_out);
-  $('#disks small').replaceChildren(...many ? [
+  update($('#disks small'), ...many ? [
     states.filter(([, n]) => n).map(([state, n]) => `${number(n)} ${state}`).join(', ') + '; to list all: ', command('shoal servers --all')] : []);
   if (many) disks = disks.sort(([, a], [, b]) => (a.state === 'full') - (b.state === 'full')).slice(0, MOST_DISKS);
   $('#disks table').hidden = many && !disks.length;
@@ -273,15 +312,25 @@ function showDisks(status) {
     percent(disk.filled_bytes / Math.max(1, disk.capacity_bytes)), bytes(disk.capacity_bytes), scrubbing(disk.scrub)]));
 }
 
+const LOAD = ['operations', 'reading', 'writing'];
+const load = a => [rate(a.operations_per_second) + '/s', bytes(a.read_bytes_per_second) + '/s', bytes(a.written_bytes_per_second) + '/s'];
+
 function showClients(status) {
   const all = status.clients.length + status.clients_left_out;
-  $('#clients small').replaceChildren(...status.clients_left_out ? [`the busiest of ${number(all)}; to list all: `, command('shoal clients --all')] : []);
-  $('#clients table').hidden = status.clients_left_out > 0 && !status.clients.length;
-  fillTable($('#clients table'), [status.clients.length ? 'client' : 'no clients', 'open files', 'operations', 'reading', 'writing', 'last seen'],
-            status.clients.map(client => [
-    client.address ? `${client.name} (${client.address})` : client.name, number(client.open_files),
-    rate(client.activity.operations_per_second) + '/s', bytes(client.activity.read_bytes_per_second) + '/s',
-    bytes(client.activity.written_bytes_per_second) + '/s', span(client.last_seen_age_seconds) + ' ago']));
+  update($('#clients small'), ...status.clients_left_out ? [`the busiest of ${number(all)}; to list all: `, command('shoal clients --all')] : []);
+  // A command that has ended has no session any more, but its load is still part of the total.
+  const sessions = new Set(status.clients.map(client => client.session));
+  const rows = [
+    ...status.clients.map(client => [client.address ? `${client.name} (${client.address})` : client.name, number(client.open_files),
+                                     ...load(client.activity), span(client.last_seen_age_seconds) + ' ago']),
+    ...status.busiest.mounts.filter(one => !sessions.has(one.id)).map(one => [one.label, '–', ...load(one), '–'])];
+  $('#clients table').hidden = status.clients_left_out > 0 && !rows.length;
+  fillTable($('#clients table'), [rows.length ? 'client' : 'no clients', 'open files', ...LOAD, 'last seen'], rows);
+}
+
+function showBusiest({busiest}) {
+  for (const [list, heading] of [['users', 'user'], ['directories', 'directory']])
+    fillTable($(`#${list} table`), [busiest[list].length ? heading : 'none is busy', ...LOAD], busiest[list].slice(0, MOST_BUSY).map(one => [one.label, ...load(one)]));
 }
 
 function metadata({backups, cluster_backup: cluster, scrub}) {
@@ -296,12 +345,11 @@ function showCopies(status) {
   const present = [...new Set(copies.flatMap(c => [c.wanted, c.present]))].sort((a, b) => a - b);
   const head = make('tr', {}, make('th', {scope: 'col'}, wanted.length ? 'wanted' : status.parts.length ? 'all chunks are coded' : 'no chunks yet'),
                     ...present.map(n => make('th', {scope: 'col'}, `${n} present`)));
-  $('#copies table').replaceChildren(head, ...wanted.map(w => make('tr', {}, make('th', {scope: 'row'}, String(w)), ...present.map(p => {
+  update($('#copies table'), head, ...wanted.map(w => make('tr', {}, make('th', {scope: 'row'}, String(w)), ...present.map(p => {
     const found = copies.find(c => c.wanted === w && c.present === p);
     return make('td', found && p < w ? {class: p ? 'warning' : 'error'} : {}, found ? number(found.chunks) : '');
   }))));
-  chunksShort = status.chunks_short;
-  $('#work').replaceChildren(...work('Recovery', status.recovery), ...(status.rebalance ? work('Rebalancing', status.rebalance) : []), metadata(status.metadata));
+  update($('#work'), ...work('Recovery', status.recovery), ...(status.rebalance ? work('Rebalancing', status.rebalance) : []), metadata(status.metadata));
 }
 
 function policyWork(policies) {
@@ -323,27 +371,21 @@ function showPolicies({policies, parts}) {
   }));
   if (!policies) return;
   const line = (title, text) => make('p', {}, `${title}: `, make('span', {class: 'soft'}, text));
-  $('#policies small').textContent = policies.counted_time ? `${bytes(policies.coded_bytes)} coded, ${bytes(policies.saved_bytes)} saved` : '';
-  $('#policies div').replaceChildren(line('Policies', policyWork(policies)),
+  update($('#policies small'), policies.counted_time ? `${bytes(policies.coded_bytes)} coded, ${bytes(policies.saved_bytes)} saved` : '');
+  update($('#policies div'), line('Policies', policyWork(policies)),
                                      ...policies.waits.map(wait => line(`${count(wait.chunks, 'chunk')} waiting`, wait.text)));
 }
 
-let chunksShort = 0;
-function awaited({awaited_servers: servers, starts_seconds: seconds, chunks_waiting: waiting}) {
-  if (!servers || !servers.length) return waiting ? `waiting: ${count(waiting, 'chunk')} can't be copied now` : 'waiting for servers that are down';
-  const names = servers.length > FEW_FINDINGS ? count(servers.length, 'server') : servers.join(', ');
-  return `starts in ${span(seconds)} unless ${names} return${servers.length === 1 ? 's' : ''}`;
-}
 function work(title, progress) {
   const all = progress.chunks_done + progress.chunks_left;
-  if (!progress.chunks_left) return [make('p', {}, `${title}: `, make('span', {class: 'soft'}, progress.state || (title === 'Recovery' && (chunksShort || progress.chunks_waiting) ? awaited(progress) : 'idle')))];
+  if (!progress.chunks_left) return [make('p', {}, `${title}: `, make('span', {class: 'soft'}, progress.text))];
   const left = progress.left_seconds === null ? '' : `, ${span(progress.left_seconds)} left`;
   return [make('p', {}, `${title}: ${number(progress.chunks_done)} of ${count(all, 'chunk')}, ${bytes(progress.bytes_per_second)}/s${left}`),
           make('div', {class: 'bar', role: 'img', 'aria-label': percent(progress.chunks_done / all)}, make('b', {style: `width: ${progress.chunks_done / all * 100}%`}))];
 }
 
 function showEvents(events) {
-  $('#events ol').replaceChildren(...events.slice(-30).reverse().map(event => {
+  update($('#events ol'), ...events.slice(-30).reverse().map(event => {
     const at = new Date(event.time);
     return make('li', {}, make('time', {datetime: event.time, title: at.toLocaleString()}, clock(at)),
                 make('b', {class: event.severity, title: event.severity}, SIGNS[event.severity] || '·'), make('span', {}, event.text));
@@ -354,7 +396,7 @@ function showEvents(events) {
 
 async function ask(path) {
   const answer = await fetch(path, {signal: AbortSignal.timeout(10000)});
-  if (!answer.ok) throw new Error(`${path}: ${answer.status}`);
+  if (!answer.ok) throw new Error(await answer.text());
   return answer.json();
 }
 
@@ -371,6 +413,7 @@ async function refresh() {
     showAreas(status);
     showDisks(status);
     showClients(status);
+    showBusiest(status);
     showEvents(events.events);
     turn++;
     seen = Date.now();
@@ -378,9 +421,10 @@ async function refresh() {
     document.documentElement.dataset.ready = 'yes';
   } catch (error) {
     document.body.className = 'stale';
-    $('#health').className = 'error';
+    const standby = error.message.match(/\S+ is a standby; .*/)?.[0];
     const silent = error instanceof TypeError ? 'Nothing answers at ' + location.host : 'The metaserver does not answer';
-    $('#health').textContent = `✕ ${silent}` + (seen ? ` since ${clock(new Date(seen))}` : '');
+    if (standby) showVerdict('info', standby, 'Standby – Shoal');
+    else showVerdict('error', silent + (seen ? ` since ${clock(new Date(seen))}` : ''), `${SIGNS.error} No answer – Shoal`);
   }
   setTimeout(refresh, 2500);
 }

@@ -11,6 +11,7 @@
 #include "common/report/status.h"
 #include "common/report/values.h"
 #include "metaserver/web/files.h"
+#include "metaserver/web/overview.h"
 
 namespace shoal {
 namespace {
@@ -62,7 +63,7 @@ HttpAnswer StatusPage(const PageSource& source, bool whole) {
   request.set_brief(true);
   auto top = source.top(request);
   if (!top) return Failed(top.error());
-  if (!whole) return Answer("shoal.overview/1", StatusJson(*top));
+  if (!whole) return Answer("shoal.overview/1", PageOverview(*top));
   const Status added = AddLeftOut(source.servers, source.clients, top->mutable_overview()->mutable_status());
   return added ? Answer("shoal.status/1", StatusJson(*top)) : Failed(added.error());
 }

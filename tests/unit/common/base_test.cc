@@ -410,7 +410,7 @@ TEST(KeyTest, IsPrivateAndChecked) {
   std::string path = dir.path() + "/key";
   auto missing = ClusterKey::Load(path);
   ASSERT_FALSE(missing);
-  EXPECT_NE(missing.error().message.find("shoal key create"), std::string::npos);
+  EXPECT_LT(missing.error().message.find("shoal key client"), missing.error().message.find("shoal key create"));
   auto made = ClusterKey::Create(path);
   ASSERT_TRUE(made);
   EXPECT_FALSE(ClusterKey::Create(path));  // never overwritten
