@@ -111,10 +111,16 @@ def test_quota_show_begins_with_the_callers_own_limit(site: Homes) -> None:
     site.shell(ANN, f"dd if=/dev/zero of={folder}/f bs=1M count=5 conv=fsync")
     first = site.do(ANN, f"shoal quota show {folder}").splitlines()[0]
     assert first == f"You have 3.0 MiB of 3.0 MiB, 1 file in {folder}: the limit is reached."
-    (notifier := site.top / "notifier").write_text('#!/bin/sh\necho "$1 $2" > "$0.out"\n')
+    (notifier := site.top / "notifier").write_text('#!/bin/sh\n{ echo "$2"; cat; } > "$0.out"\n')
     notifier.chmod(0o755)
-    for flags, told in ([], "All is well"), (["--notify-quotas"], "OWNER_QUOTA_NEAR"):
-        await_that(told, lambda: told in site.run("monitor", "--test", "--notify", notifier, *flags, "--json"))  # noqa: B023
+
+    def told(*flags: str) -> str:
+        site.run("monitor", "--test", "--notify", notifier, *flags)
+        return notifier.with_suffix(".out").read_text()
+
+    await_that("the report names the user", lambda: f"user {ANN} has 3.0 MiB of 3.0 MiB" in told())
+    assert "All is well" in told().splitlines()[0]
+    assert "QUOTA_NEAR" in told("--notify-quotas").splitlines()[0]
 
 
 def test_a_file_that_comes_to_count_in_a_quota_keeps_to_it(site: Homes) -> None:

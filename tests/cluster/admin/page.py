@@ -116,7 +116,7 @@ def test_a_frozen_mount_is_named_with_its_file(site: UserSite, browser: Browser)
 
 def test_a_dead_server_is_one_problem_and_a_dead_metaserver_shows_everywhere(browser: Browser) -> None:
     with Site(chunkservers=3) as site:
-        site.put("/file", b"data")
+        site.put("shoal:/file", b"data")
         browser.open(url_of(site))
         site.kill("chunkserver-2")
         browser.await_text("#troubles", "(CHUNKS_SHORT)")
