@@ -95,9 +95,8 @@ jobs:
           [ "$TAG" = "v$version" ] || { echo "The tag is $TAG, but CMakeLists.txt says $version." >&2; exit 1; }
           tools/release-notes "$version" "$GITHUB_SERVER_URL/$GH_REPO/blob/$TAG" >build/notes.md
           (cd build/release && sha256sum -- *) >build/SHA256SUMS
-      # The release stays a draft until all its files are uploaded. After a failed upload, the job can be run again.
+      # gh keeps the release a draft until all its files are uploaded, and deletes it if an upload fails.
       - name: Attach them and the packages to the release
         run: |
-          gh release view "$TAG" >/dev/null 2>&1 || gh release create "$TAG" --verify-tag --draft --title "Shoal ${TAG#v}" --notes ''
-          gh release upload "$TAG" --clobber build/release/* build/SHA256SUMS
-          gh release edit "$TAG" --notes-file build/notes.md --draft=false
+          gh release create "$TAG" --verify-tag --title "Shoal ${TAG#v}" --notes-file build/notes.md \
+            build/release/* build/SHA256SUMS
