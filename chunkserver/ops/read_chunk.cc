@@ -55,6 +55,11 @@ Task<Result<ReadBlocks>> Service::ReadBlocksOf(std::shared_ptr<Replica> replica,
   auto vouched = [&](Result<ReadBlocks> read) -> Result<ReadBlocks> {
     Status trusted = node_.store->trust().CheckTrusted(replica, *file);
     if (certain && !trusted) return Fail(std::move(trusted).error());
+    // A recovery ends the doubt before it has raised the version, and holds reads off until then. Its result may be a
+    // shorter file, of which the reader hears only with the new version.
+    if (certain && read) {
+      TRY(replica->Check(ReplicaUse::kOpen, content.version));
+    }
     return read;
   };
   // Bypass the page cache for the first large read of uncached data, which may never be read again.

@@ -44,6 +44,8 @@ Task<Result<std::vector<uint64_t>>> Service::ReadTableOf(std::shared_ptr<Replica
   Result<std::vector<uint64_t>> table = co_await read;
   backlog_.Take(kLargestTable);
   if (const Status ok = node_.store->trust().CheckTrusted(replica, **file); !ok) co_return Fail(ok.error());
+  // A recovery may have ended the doubt before the check above, and raised the version since.
+  if (const Status ok = replica->Check(ReplicaUse::kOpen, content.version); table && !ok) co_return Fail(ok.error());
   if (const Status ok = node_.lease.Check(node_.metrics); table && !ok) table = Fail(ok.error());
   if (!table) {
     if (table.error().code == ErrorCode::kCorrupt || table.error().code == ErrorCode::kIo) {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/limits.h"
+
 namespace shoal::meta {
 namespace {
 
@@ -64,9 +66,14 @@ void AbsentClients::Forfeit(SessionId session, InodeId file) {
 }
 
 void AbsentClients::Returned(const Identity& identity) {
-  // The record of others' requests stays, because the client repeats its request if the answer is lost.
-  if (const auto found = by_identity_.find(identity); found != by_identity_.end())
-    Release(found->second, clients_.at(found->second));
+  // A mount's next process, or a client that has abandoned its session, has another identity with the same beginning.
+  const std::string author = std::get<0>(identity).substr(0, kAuthorBytes);
+  for (auto it = by_identity_.lower_bound({author, 0, 0}); it != by_identity_.end(); ++it) {
+    const auto& [uuid, generation, key] = it->first;
+    if (!uuid.starts_with(author)) break;
+    // The record of others' requests stays, because the client repeats its request if the answer is lost.
+    if (key == std::get<2>(identity)) Release(it->second, clients_.at(it->second));
+  }
 }
 
 void AbsentClients::Release(SessionId session, Client& client) {

@@ -25,10 +25,10 @@ class AbsentClients(unittest.TestCase):
     @contextlib.contextmanager
     def asleep(self) -> Iterator[None]:
         with self.site.frozen(self.laptop.name):
-            await_that("the mount is absent", lambda: self.site.ask("clients")["absent"])
+            await_that("the mount is absent", lambda: self.site.ask("clients", "--absent")["clients"])
             yield
         self.sleeper.do(WAKE)
-        self.assertEqual(self.site.ask("clients")["absent"], [])
+        self.assertEqual(self.site.ask("clients")["absent"], 0)
 
     def lock_states(self) -> list[str]:
         return sorted(lock["state"] for lock in self.site.ask("locks")["locks"])

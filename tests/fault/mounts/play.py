@@ -78,7 +78,11 @@ class Play:
         if self.workload.aims and self.scene.chance.random() < 0.5:
             round.flags[Flag.AIM] = 1
             round.holds_soon(lambda: not round.flags[Flag.AIM], seconds)
-        self.fault.strike(self.scene, round)
+        try:
+            self.fault.strike(self.scene, round)
+        except AssertionError as failure:
+            round.end()
+            return [f"the fault has not struck: {failure}", *self.processes.join(self.patience)]
         time.sleep(0.6 * seconds)
         if not round.harm:
             round.holds_soon(lambda: self.workload.has_enough(round) or self.processes.has_failed(), OVERTIME * seconds)

@@ -133,7 +133,13 @@ class Scene(contextlib.ExitStack):
                 os.lockf(file.fileno(), os.F_LOCK, 0)
 
     def await_no_locks(self, seconds: float) -> None:
-        if not holds_within(seconds, lambda: not self.site.ask("locks")["locks"]):
+        alive = {f"mount:{mount}" for mount in self.mounts}
+
+        def are_gone() -> bool:
+            # The metaserver can't know of a mount that has died while it was cut off. Its locks keep nobody out.
+            return all(one["state"] == "absent" and one["name"] not in alive for one in self.site.ask("locks")["locks"])
+
+        if not holds_within(seconds, are_gone):
             raise AssertionError(f"locks have outlived their holders: {self.site.run('locks')}")
 
     def end_dead_sessions(self) -> None:

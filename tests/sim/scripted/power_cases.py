@@ -96,7 +96,7 @@ def test_an_end_that_spans_two_chunks_is_cut_whole() -> None:
     await_that("it is shortened", lambda: fs.stat(FILE).st_size == len(synced))
 
 
-def test_a_writer_that_survives_hears_of_the_lost_end() -> None:
+def test_a_writer_that_survives_hears_of_the_lost_end_race() -> None:
     stage, fs = _stage_with_writer()
     _put(fs, FILE, b"synced\n" * 50_000, sync=True).close()
     file = _put(fs, FILE, b"later\n" * 5000)

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
-#include <ranges>
 
 #include "common/base/test_cap.h"
 #include "common/daemon/config.h"
@@ -30,17 +29,23 @@ std::string KeepNotable(std::vector<ListedClient>* clients) {
   return all;
 }
 
-std::string AbsentText(const std::vector<ListedClient>& clients, bool each) {
-  if (clients.empty()) return "";
+std::string AbsentText(const std::vector<ListedClient>& clients) {
+  if (clients.empty()) return "No client is absent.\n";
   Table table({"session", "host", ">open files", ">locks", ">silent for", "client"});
-  const size_t shown = each || clients.size() <= kFewClients ? clients.size() : kClientsOfMany;
-  for (const ListedClient& client : clients | std::views::take(shown)) {
+  for (const ListedClient& client : clients) {
     table.Row({fmt::format("{:x}", client.session()), client.host(), std::to_string(client.open_files()),
                std::to_string(client.locks()), FormatDuration(std::chrono::seconds(client.last_seen_ms() / 1000)),
                client.name()});
   }
-  return fmt::format("\nAbsent: {}. Nobody waits for them.\n", Count(clients.size(), "client")) + table.Text() +
-         "Their open files keep their space for a day, even if removed. To free it now: shoal evict SESSION\n";
+  return table.Text() +
+         "Nobody waits for them, but their open files keep their space for a day, even if removed. To free it now: "
+         "shoal evict SESSION\n";
+}
+
+nlohmann::ordered_json ClientsJson(const std::vector<ListedClient>& clients) {
+  nlohmann::ordered_json all = nlohmann::ordered_json::array();
+  for (const ListedClient& client : clients) all.push_back(ClientJson(client));
+  return all;
 }
 
 }  // namespace
@@ -89,18 +94,18 @@ Failure NotAnswered(const Error& error, const ClientSettings& settings) {
 int RunClients(const Arguments& arguments) {
   ClusterCommand command("clients",
                          "Lists the mounts and programs that use the cluster, with what they have open and locked.");
-  bool each = false;
+  bool each = false, only_absent = false;
   command.options().Flag("all", &each, "List each client, also where there are more than 100");
+  command.options().Flag("absent", &only_absent, "List the silent clients that keep only their locks and open files");
   command.options().Epilogue("A client that is idle is heard of every 10 seconds.");
   if (auto exit = command.Start(arguments)) return *exit;
-  auto clients = ListClients(command.metaserver());
-  if (!clients) return command.Fail(NotAnswered(clients.error(), command.settings()));
   const auto absent = ListAbsentClients(command.metaserver());
   if (!absent) return command.Fail(NotAnswered(absent.error(), command.settings()));
+  if (only_absent) return command.Answer({{"clients", ClientsJson(*absent)}}, AbsentText(*absent));
+  auto clients = ListClients(command.metaserver());
+  if (!clients) return command.Fail(NotAnswered(clients.error(), command.settings()));
 
-  nlohmann::ordered_json all = nlohmann::ordered_json::array(), away = nlohmann::ordered_json::array();
-  for (const ListedClient& client : *clients) all.push_back(ClientJson(client));
-  for (const ListedClient& client : *absent) away.push_back(ClientJson(client));
+  nlohmann::ordered_json all = ClientsJson(*clients);
   std::string before, after;
   if (!each && clients->size() > kFewClients) {
     before = KeepNotable(&*clients);
@@ -115,8 +120,10 @@ int RunClients(const Arguments& arguments) {
                std::to_string(client.locks()), std::to_string(client.waits()),
                fmt::format("{} s ago", client.last_seen_ms() / 1000), client.name()});
   }
-  const std::string text = table.empty() ? "No client has a session.\n" : before + table.Text() + after;
-  return command.Answer({{"clients", std::move(all)}, {"absent", std::move(away)}}, text + AbsentText(*absent, each));
+  std::string text = table.empty() ? "No client has a session.\n" : before + table.Text() + after;
+  if (!absent->empty())
+    text += fmt::format("Absent: {}; to list them: shoal clients --absent\n", Count(absent->size(), "client"));
+  return command.Answer({{"clients", std::move(all)}, {"absent", absent->size()}}, text);
 }
 
 }  // namespace shoal::cli

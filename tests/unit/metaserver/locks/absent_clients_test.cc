@@ -81,6 +81,15 @@ TEST_F(Sleeper, MayRepeatItsReturn) {
   EXPECT_TRUE(Retakes());
 }
 
+TEST_F(Sleeper, HoldsNothingOnceItsSuccessorHasCome) {
+  FallSilent();
+  absent.Returned({"laptop", 1, 5});
+  EXPECT_EQ(table.held(), 1U);
+  absent.Returned({"laptop", 1, 0});
+  EXPECT_EQ(table.held(), 0U);
+  EXPECT_EQ(closed, std::vector{kScratch});
+}
+
 TEST_F(Sleeper, HoldsNothingIfItsProcessSeemsToHaveExited) {
   FallSilent({}, false);
   EXPECT_EQ(table.held(), 0U);
