@@ -67,11 +67,12 @@ class Archivers(unittest.TestCase):
         self.assertEqual(self.site.metric("metaserver", "shoal_metaserver_lease_evictions_total"), 0)
         await_that("the read counts", lambda: self.is_used("held"), 10)
 
-    def test_read_only_keys_and_mere_opens_do_not_count(self) -> None:
-        for name in "unused", "witness":
+    def test_read_only_keys_count_and_mere_opens_do_not(self) -> None:
+        for name in "read", "unused", "witness":
             self.make_unused(name)
         key = self.site.make_key("reader", "--read-only", "--root-squash")
-        self.assertEqual(self.site.shell(ANN, f"shoal cat {HOME}/unused", key).stdout, "text\n")
+        self.assertEqual(self.site.shell(ANN, f"shoal cat {HOME}/read", key).stdout, "text\n")
+        self.assertTrue(self.is_used("read"))
         self.site.do(ANN, f"cd {self.home}; true < unused; cat witness; shoal sync .")
         self.assertTrue(self.is_used("witness"))
         self.assertFalse(self.is_used("unused"))

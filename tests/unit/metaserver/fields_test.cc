@@ -27,6 +27,7 @@ const std::set<std::string> kUncheckedInodes = {
     "OpenSessionRequest.known",        // grants no access; DropForeignClaims drops those outside the key's root
     "OpenSessionRequest.shared",       // a lease grants no access, and delays others by at most the session timeout
     "OpenSessionRequest.exclusive",    // an exclusive lease grants no access either
+    "OpenSessionRequest.ranged",       // only weakens a lease in `exclusive`
     "OpenSessionRequest.locks.inode",  // the operation checks each lock itself (CheckLock)
     "RenameRequest.replaced",          // only compared with the inode that has the new name
     // Ignored unless the file's locks are delegated to the session, which requires a checked SET_LOCK.

@@ -1,5 +1,6 @@
 #include "metaserver/sessions/sessions.h"
 
+#include "common/proto/clients.pb.h"
 #include "metaserver/namespace/unlinked.h"
 #include "metaserver/sessions/lock_table.h"
 #include "tests/support/eventually.h"
@@ -113,6 +114,12 @@ TEST_F(SessionsTest, SilentSessionsEnd) {
     return !Alive(h.session());
   }));
   EXPECT_TRUE(Alive(live));
+  pb::GetAttrRequest stat;
+  stat.set_inode(inode);
+  EXPECT_EQ(CodeOf(h.Call<pb::AttrResponse>(pb::GET_ATTR, stat)), ErrorCode::kOk) << "its client may come back";
+  pb::EvictRequest evict;
+  evict.set_target(h.session());
+  EXPECT_EQ(CodeOf(h.Call<pb::EvictResponse>(pb::EVICT, evict)), ErrorCode::kOk);
   AwaitGone(inode);
 }
 

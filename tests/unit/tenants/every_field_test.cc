@@ -23,8 +23,8 @@ const std::set<std::string> kIgnoredOutside = {
 // The fields in which a reconnecting client claims open files, leases and locks. They are tested in edges_test.cc
 // instead.
 const std::set<std::string> kClaims = {"OpenSessionRequest.open_inodes", "OpenSessionRequest.shared",
-                                       "OpenSessionRequest.exclusive", "OpenSessionRequest.locks.inode",
-                                       "OpenSessionRequest.known"};
+                                       "OpenSessionRequest.exclusive",   "OpenSessionRequest.locks.inode",
+                                       "OpenSessionRequest.known",       "OpenSessionRequest.ranged"};
 
 bool IsSnapshotField(const std::string& name) {
   return name.ends_with("snapshot") || name == "from" || name == "to" || name == "number";
