@@ -311,7 +311,7 @@ Task<void> WriteAdmission::AppendAll(StatePtr state, Records records) {
 // Waits for the first unmet condition for accepting the write. The caller must then check all conditions again.
 Task<Status> WriteAdmission::WaitForAdmission(const Handle* handle, FileLease::Range write, const WriteHow* how,
                                               SteadyTime until) {
-  const StatePtr state = handle->state();
+  const StatePtr& state = handle->state();
   const auto [offset, bytes] = write;
   const bool mapped = how->mapped;
   if (!core_.gate.admits()) {

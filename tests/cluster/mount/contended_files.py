@@ -48,13 +48,13 @@ class ContendedFiles(unittest.TestCase):
     def test_writers_that_read_map_and_append_see_all_earlier_writes(self) -> None:
         self.open("os.O_RDWR")
         size = 0
-        for look, expected in (("os.pread(fd, 1, {size} - 1)", lambda: "2"),
-                               ("mmap.mmap(fd, 0)[-1]", lambda: str(ord("2"))),
-                               ("os.pwritev(fd, [b'end'], 0, os.RWF_APPEND), os.fstat(fd).st_size", lambda: str((3, size + 3)))):
+        for look in ("os.pread(fd, 1, {size} - 1) == b'2'",
+                     "mmap.mmap(fd, 0)[-1] == ord('2')",
+                     "os.pwritev(fd, [b'end'], 0, os.RWF_APPEND) == 3 and os.fstat(fd).st_size == {size} + 3"):
             first = size // (3 * RECORD)
             self.write(range(first, first + WARM_UP), RECORD, 1, 3)
             size += 3 * RECORD * WARM_UP
-            self.assertEqual(self.writers[1].run("value = " + look.format(size=size)), expected())
+            self.assertEqual(self.writers[1].run("value = " + look.format(size=size)), "True", look)
 
     def test_a_lock_brings_its_file_along(self) -> None:
         self.open("os.O_RDWR")
