@@ -305,6 +305,8 @@ Task<void> CreditLedger::RunRecall(SessionId id) {
     request.set_quotas_changed(std::exchange(recalls_[id], {}).quotas_changed);
     const Status returned = co_await clients_.WriteOut(id, pb::RECALL_CREDIT, &request, SteadyTime::max());
     if (!returned) co_return;  // the metaserver is stopping
+    // Only a read-only client passes without having reconnected, and it has no changes to replay.
+    if (const Session* session = sessions_.Find(id); session && !session->resumed) continue;
     // A client answers a recall even while it replays changes that a power cut has lost. Those add to the usage too.
     while (hand_in_.Awaits(id) && !background_.stopping()) co_await background_.WaitForChange();
   }

@@ -159,6 +159,16 @@ def test_a_sleeper_holds_no_credit(site: Homes) -> None:
         assert bob.answers_within(15) and bob.answer() == "ok"
 
 
+def test_an_absent_reader_holds_no_credit_after_a_restart() -> None:
+    with Homes(key="client") as site:
+        reader = site.new_mount("--key", site.make_key("reader", "--read-only", user=ROOT))
+        ann = site.program(site.make("small", "--each-user", "--size", "40MiB"))
+        with site.frozen(reader.name):
+            site.restart("metaserver")
+            ann.begin("os.write(opened('note'), b'text')")
+            assert ann.answers_within(20) and ann.answer() == "ok"
+
+
 def test_a_purge_spares_what_was_read_with_a_read_only_key(site: Homes) -> None:
     folder, key = site.make("scratch"), site.make_key("viewer", "--read-only", user=ROOT)
     for name, user in ("by-mount", ANN), ("by-command", ANN), ("unread", ANN), ("bobs", BOB):
